@@ -262,17 +262,9 @@ impl Counts {
         }
     }
 
-    /// In order of time, and within a period the most frequent values first.
-    pub fn sorted(&self) -> Vec<Group<'_>> {
-        let mut groups: Vec<Group<'_>> =
-            self.groups.iter().map(|(key, tally)| Group { key, tally }).collect();
-        groups.sort_unstable_by(|one, other| {
-            let [one_values, other_values] = [one, other]
-                .map(|group| group.values().map(|it| (it.bytes(), matches!(it, Printed::String(_)))));
-            let order = one.start_ms().cmp(&other.start_ms()).then(other.count().cmp(&one.count()));
-            order.then_with(|| one_values.cmp(other_values))
-        });
-        groups
+    /// In no particular order.
+    pub fn groups(&self) -> impl Iterator<Item = Group<'_>> {
+        self.groups.iter().map(|(key, tally)| Group { key, tally })
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod empty;
 mod print;
+mod rank;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,11 +19,12 @@ use klamm_cli_base::render::{
 };
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::{self, ZoneFlag};
-use klamm_query::{LineFormat, Printed, Query};
-use klamm_types::{Order as _, plural, suggest};
+use klamm_query::{LineFormat, Printed, Query, is_variable};
+use klamm_types::{plural, suggest};
 
 use self::empty::EmptyPeriods;
 use self::print::{Column, Report};
+use self::rank::Ranking;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup, compile_query};
 use crate::read::range::Range;
 use crate::read::reader::Reader;
@@ -50,6 +52,7 @@ Examples:
   klamm count logs --by level --since 1h
   klamm count '^logs-' --where '.level == \"error\"' --per 1m
   klamm count web --parse combined --by .method --by .path --top 10 --sum .bytes
+  klamm count orders:3 --by '$key' --sum '$size' --sort sum --top 10
   klamm count logs --per 1h --mean .ms --percentiles 50,99.9=.ms
   klamm count logs --by '$partition' --json -d /var/lib/klamm")]
 pub struct Args {
@@ -71,9 +74,14 @@ pub struct Args {
     #[arg(long, alias = "empty", requires = "per", help_heading = OUTPUT_HEADING)]
     empty_periods: bool,
 
-    /// Only the N most frequent values of each period. Without --by, the N periods with the most records
+    /// Only the first N values of each period: the most frequent, or as --sort ranks them. Without --by, the first N periods
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..), help_heading = OUTPUT_HEADING)]
     top: Option<usize>,
+
+    /// Rank by this column: count, sum, p99, sum(.a), a field of --by. Counts and statistics begin with the greatest, and
+    /// fields with the least, unless :asc or :desc follows; null comes last. Without --by, the periods are ranked, also by time
+    #[arg(long, value_name = "COLUMN", help_heading = OUTPUT_HEADING)]
+    sort: Option<String>,
 
     /// Also print the exact sum of a field. Like the next five flags, it may be repeated, and leaves out null
     #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
@@ -225,6 +233,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         reads_json: has_fields || !args.filters.grep.is_empty(),
     };
     let report = report(args, columns, times, output.is_terminal())?;
+    let ranking = Ranking::new(args.sort.as_deref(), args.top, &report)?;
     let is_grouped = has_fields || args.per.is_some();
     let mut sink = setup.sink(false)?;
     sink.renderer.selection.filters.extend(times.filter());
@@ -257,7 +266,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let exit = exit?;
         StdoutClosed::ignore(match exit {
             Exit::Interrupted => Ok(()),
-            _ if is_grouped => print_groups(args, &report, &sink.renderer.take_counts(), output),
+            _ if is_grouped => print_groups(&ranking, &report, &sink.renderer.take_counts(), output),
             _ if args.json => output.json(&serde_json::json!({ "count": sink.printed })),
             _ => output.line(sink.printed),
         })?;
@@ -266,12 +275,15 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 fn report(args: &Args, columns: Vec<Column>, times: Times, is_terminal: bool) -> anyhow::Result<Report<'_>> {
-    if args.top.is_some() && args.by.is_empty() && args.per.is_none() {
-        return Err(usage("'--top' chooses among groups: give '--by FIELD' or '--per DURATION'"));
+    let flag = if args.sort.is_some() { "--sort" } else { "--top" };
+    let is_ranking = (args.sort.is_some() || args.top.is_some()) && args.by.is_empty();
+    if is_ranking && args.per.is_none() {
+        return Err(usage(format!("'{flag}' ranks groups: give '--by FIELD' or '--per DURATION'")));
     }
-    let is_ranking = args.top.is_some() && args.by.is_empty();
     if is_ranking && args.empty_periods {
-        return Err(usage("'--top' chooses the fullest periods, so omit it or '--empty-periods'"));
+        return Err(usage(format!(
+            "'{flag}' ranks the periods that have records, so omit it or '--empty-periods'"
+        )));
     }
     let zone = args.per.map_or(TimeZone::UTC, |_| zones::local().clone());
     let has_empty = args.empty_periods || (is_terminal && !args.json && !is_ranking);
@@ -281,43 +293,31 @@ fn report(args: &Args, columns: Vec<Column>, times: Times, is_terminal: bool) ->
 }
 
 fn print_groups(
-    args: &Args,
+    ranking: &Ranking,
     report: &Report<'_>,
     counts: &Counts,
     output: &mut Output,
 ) -> std::io::Result<()> {
-    let mut groups = counts.sorted();
-    let messages = messages(report, counts, &groups);
-    match args.top {
-        Some(top) if args.by.is_empty() => {
-            groups.order_by_key(|group| std::cmp::Reverse(group.count()));
-            groups.truncate(top);
-        }
-        Some(top) => {
-            let periods = groups.chunk_by(|one, other| one.start_ms() == other.start_ms());
-            groups = periods.flat_map(|period| period.iter().take(top)).copied().collect();
-        }
-        None => {}
-    }
-    report.print(&groups, output)?;
-    for (severity, message) in messages {
+    report.print(&ranking.apply(counts), output)?;
+    for (severity, message) in messages(report, counts) {
         output.report(severity, message);
     }
     Ok(())
 }
 
-fn messages(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<(Severity, String)> {
+fn messages(report: &Report<'_>, counts: &Counts) -> Vec<(Severity, String)> {
+    let has_groups = counts.groups().next().is_some();
     let mut messages = Vec::new();
     for (index, field) in report.by.iter().enumerate() {
         let flag = if report.by.len() > 1 { format!("'--by {field}'") } else { "'--by'".to_owned() };
         let failed = |records: &str| format!("{flag} counted {records} as null on which it failed");
         let mut own = of_problems(counts.problems.get(index), &flag, failed);
-        let is_null = |group: &Group<'_>| group.values().nth(index) == Some(Printed::NULL);
-        if own.is_empty() && !groups.is_empty() && groups.iter().all(is_null) {
+        let is_null = |group: Group<'_>| group.values().nth(index) == Some(Printed::NULL);
+        if own.is_empty() && has_groups && counts.groups().all(is_null) {
             let remedy = match field.as_str() {
-                "key" | "topic" | "partition" | "offset" | "timestamp" => {
-                    format!("the record's own is '${field}'")
-                }
+                "$producer" => "only idempotent and transactional producers have an ID".to_owned(),
+                "$type" => "only a value that is decoded with a schema has a type".to_owned(),
+                word if is_variable(word) => format!("the record's own is '${field}'"),
                 _ => format!("{} shows their fields", suggest!("consume TOPIC -c 1")),
             };
             own.push((Severity::Warning, format!("'--by {field}' is null for every record; {remedy}")));
@@ -328,7 +328,7 @@ fn messages(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<(
     for Column { field, measure, .. } in report.columns.iter().filter(|column| seen.insert(column.measure)) {
         let failed = |records: &str| format!("the statistics of {field} leave out {records}");
         let mut own = of_problems(counts.problems.get(report.by.len() + measure), field, failed);
-        if own.is_empty() && !groups.is_empty() && groups.iter().all(|it| it.numbers()[*measure].is_empty()) {
+        if own.is_empty() && has_groups && counts.groups().all(|it| it.numbers()[*measure].is_empty()) {
             own.push((Severity::Warning, format!("{field} is null for every record")));
         }
         messages.append(&mut own);

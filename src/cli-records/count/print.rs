@@ -40,6 +40,23 @@ pub(super) struct Column {
     pub(super) statistic: Statistic,
 }
 
+impl Column {
+    fn kind(&self) -> String {
+        match self.statistic {
+            Statistic::Sum => "sum".to_owned(),
+            Statistic::Min => "min".to_owned(),
+            Statistic::Max => "max".to_owned(),
+            Statistic::Mean => "mean".to_owned(),
+            Statistic::Distinct => "distinct".to_owned(),
+            Statistic::Percentile(percent) => format!("p{percent}"),
+        }
+    }
+
+    pub(super) fn full_name(&self) -> String {
+        format!("{}({})", self.kind(), self.field)
+    }
+}
+
 /// What is printed of a group.
 struct Row<'a> {
     start_ms: i64,
@@ -122,18 +139,10 @@ impl Report<'_> {
     }
 
     /// A name has its field only where it is needed.
-    fn names(&self) -> Vec<String> {
+    pub(super) fn names(&self) -> Vec<String> {
         let name = |column: &Column| {
-            let kind = match column.statistic {
-                Statistic::Sum => "sum".to_owned(),
-                Statistic::Min => "min".to_owned(),
-                Statistic::Max => "max".to_owned(),
-                Statistic::Mean => "mean".to_owned(),
-                Statistic::Distinct => "distinct".to_owned(),
-                Statistic::Percentile(percent) => format!("p{percent}"),
-            };
             let is_only = self.columns.iter().filter(|it| it.statistic == column.statistic).count() == 1;
-            if is_only { kind } else { format!("{kind}({})", column.field) }
+            if is_only { column.kind() } else { column.full_name() }
         };
         self.columns.iter().map(name).collect()
     }

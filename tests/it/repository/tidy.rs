@@ -66,6 +66,7 @@ const OWN_SORTS: &[&str] = &[
     "cli-inspect/verify/comparison/",
     "cli-monitor/top/view.rs",
     "cli-records/audit",
+    "cli-records/count/rank.rs",
     "cli-records/get/",
     "cli-records/read/",
     "client/consumer/",

@@ -6,6 +6,75 @@ use super::{Target, on_both};
 use crate::support::{KLAMM, raw_output, run};
 
 #[test]
+fn groups_and_periods_are_ranked_by_any_column() {
+    on_both(|target| {
+        let rows = [
+            ("often", 10, "1", 0),
+            ("often", 10, "1", 0),
+            ("often", 9, "1", 1),
+            ("large", 9, "9007199254740993", 1),
+            ("almost", 100, "9007199254740992", 1),
+            ("none", 9, "null", 2),
+        ];
+        let line = |(k, n, x, hour): (&str, i32, &str, i64)| {
+            format!("{{\"k\":\"{k}\",\"n\":{n},\"x\":{x},\"t\":{}}}\n", 1_767_225_600 + hour * 3_600)
+        };
+        target.produce(&["t", "--timestamp-field", ".t"], rows.map(line).concat());
+        let count =
+            |flags: &str| target.run(&[&["count", "t"], &flags.split(' ').collect::<Vec<_>>()[..]].concat());
+        for (flags, column, expected) in [
+            ("--by k --sum x --sort sum", 0, "large almost often none"),
+            ("--by k --sum x --sort SUM:asc --top 3", 0, "often almost large"),
+            ("--by k --max x --max n --sort max(n) --top 2", 0, "almost often"),
+            ("--by k --percentiles 50=n --sort p50:asc", 0, "large none often almost"),
+            ("--by k --sort count:asc", 0, "almost large none often"),
+            ("--by n --sort n", 0, "9 10 100"),
+            ("--by n --by k --sort .k:desc --top 3", 1, "often often none"),
+            ("--by k --per 1h --sum x --sort sum --top 1", 1, "often large none"),
+            ("--per 1h --sum n --sort sum", 2, "118 20 9"),
+            ("--per 1h --sort time:desc --top 2", 1, "1 3"),
+        ] {
+            let printed = count(flags).succeeded();
+            let cells = Vec::from_iter(printed.lines().map(|line| line.split('\t').nth(column).unwrap()));
+            assert_eq!(cells.join(" "), expected, "{flags}");
+        }
+        assert!(count("--by k --max x --sort sum").failed(2).contains("expected one of k, count, max."));
+        assert!(count("--sum x --sort sum").failed(2).contains("'--sort' ranks groups"));
+    });
+}
+
+#[test]
+fn every_query_sees_the_size_and_the_producer_of_a_record() {
+    on_both(|target| {
+        target.produce(&["t", "-K", ":", "-H", "h=12"], "key:{}\n");
+        target.produce(&["t", "-X", "enable.idempotence=false"], "not JSON!\n");
+        // The second has no ID at a broker. A command's own broker always gives it one.
+        let ids = target.run(&["consume", "t", "-e", "-f", "%x\n"]).succeeded().replace("-1", "null");
+        let producer = ids.lines().next().unwrap();
+        assert_eq!(target.run(&["consume", "t", "-e", "--jq", "$producer"]).succeeded(), ids);
+        for (arguments, expected) in [
+            (&["consume", "t", "-e", "--jq", "[$size, $type]"][..], "[8,null]\n[9,null]\n"),
+            (&["consume", "t", "-e", "--where", "$size > 8"], "not JSON!\n"),
+            (&["consume", "t", "-c", "1", "--csv", "--columns", "$size,$producer"], "size,producer\n8,ID\n"),
+            (&["consume", "t", "-c", "1", "-f", "%s{.a // $size}"], "8"),
+            (&["tail", "t", "-e", "--where", "$size < 9", "--jq", "$producer"], "ID\n"),
+            (&["get", "t", "key", "--jq", "$producer"], "ID\n"),
+            (
+                &["count", "t", "--by", "$producer", "--sum", "$size", "--sort", "sum:asc", "--top", "1"],
+                "ID\t1\t8\n",
+            ),
+        ] {
+            assert_eq!(target.run(arguments).succeeded(), expected.replace("ID", producer), "{arguments:?}");
+        }
+        let unknown = target.run(&["count", "t", "--by", "$bytes"]).failed(2);
+        assert!(
+            unknown.contains("no variable $bytes; the variables are $key, ") && unknown.contains("$size"),
+            "{unknown}"
+        );
+    });
+}
+
+#[test]
 fn groups_are_combinations_and_have_statistics() {
     on_both(|target| {
         let rows = [
