@@ -89,8 +89,11 @@ pub use crate::verify::pass::{Checked, Pass};
 /// Batches must be identical, or in a compacted topic the records. A topic, a partition or records that only one side
 /// has are a difference; a running mirror gets until --timeout to catch up. But a backup, a mirror or a restored topic
 /// may have older records than its source, a target cluster may have other topics, and the abort markers of a promotion
-/// do not count. A topic that was restored by producing, as into Apache Kafka, is compared by its committed records.
-/// Settings, groups, ACLs and quotas are compared only with --all.
+/// do not count. Settings, groups, ACLs and quotas are compared only with --all.
+///
+/// With --records, and for a topic that was restored by producing, only the committed records and their order must be the
+/// same: their keys, values, headers and timestamps. klamm names the first field that differs, and the record's offset on
+/// each side. In a compacted topic, both sides must have the same last record of each key.
 ///
 /// Exit codes: 3 if damage was found or remains after a repair, or if replicas or copies differ. It is 1, also then, if
 /// something could not be checked, such as a replica whose broker is down.
@@ -109,6 +112,7 @@ Examples:
   klamm verify -b kafka1:9092 orders payments --json
   klamm verify -b kafka1:9092 --against /backup/kafka --all
   klamm verify -b @standby --against @production --overlap
+  klamm verify -b old:9092 --against new:9092 --records orders
   klamm verify -d /backup/kafka --against kafka1:9092 orders=orders-restored")]
 pub struct Args {
     /// Log directories, partition directories, or files in them; with -b or -d, topics: orders, orders:0,2-4, web*, ^regex [default: all]
@@ -135,8 +139,8 @@ pub struct Args {
     #[arg(long, requires = "against")]
     overlap: bool,
 
-    /// Compare a directory's committed records with those of the cluster, whatever their offsets [default: if a backup's
-    /// topic has another ID in the cluster]
+    /// Compare the committed records, whatever their offsets and batches, as in a copy that a client has made [default: if a
+    /// backup's topic has another ID in the cluster]
     #[arg(long, requires = "against")]
     records: bool,
 

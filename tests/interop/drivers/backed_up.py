@@ -1,9 +1,10 @@
-"""librdkafka's part in the suite `backup`. Prints its result as JSON.
+"""librdkafka's part in the suites `backup` and `comparing`. Prints its result as JSON.
 
     backed_up.py fill BOOTSTRAP            the topics, with a transaction that stays open
     backed_up.py recreate BOOTSTRAP        deletes the topic `again`, and makes it anew with other records
     backed_up.py read BOOTSTRAP TOPIC GROUP [COUNT]    the committed values from the group's offsets on; commits them
     backed_up.py write BOOTSTRAP TOPIC WORD [TRANSACTIONAL_ID]    three records of a new producer
+    backed_up.py copy BOOTSTRAP TARGET TOPIC…    copies the committed records, in transactions of seven
 """
 
 import json
@@ -13,7 +14,7 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 SECONDS = 120
@@ -115,8 +116,30 @@ def write(bootstrap: str, topic: str, word: str, transactional_id: str = "") -> 
         by.commit_transaction(SECONDS)
 
 
+def copy(bootstrap: str, target: str, *topics: str) -> None:
+    by = producer(target, "copier", **{"compression.type": "gzip"})
+    for topic in topics:
+        consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "copier", "enable.auto.commit": False,
+                             "enable.partition.eof": True, "isolation.level": "read_committed"})
+        unfinished = set(consumer.list_topics(topic, SECONDS).topics[topic].partitions)
+        create(target, topic, len(unfinished))
+        consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING) for number in unfinished])
+        while unfinished:
+            by.begin_transaction()
+            for message in consumer.consume(7, 1):
+                if not message.error():
+                    by.produce(topic, message.value(), message.key(), partition=message.partition(), timestamp=message.timestamp()[1],
+                               headers=message.headers())
+                elif message.error().code() == KafkaError._PARTITION_EOF:
+                    unfinished.discard(message.partition())
+                else:
+                    raise KafkaException(message.error())
+            by.commit_transaction(SECONDS)
+        consumer.close()
+
+
 if __name__ == "__main__":
-    STEPS: dict[str, Any] = {"fill": fill, "recreate": recreate, "read": read, "write": write}
+    STEPS: dict[str, Any] = {"fill": fill, "recreate": recreate, "read": read, "write": write, "copy": copy}
     print(json.dumps(STEPS[sys.argv[1]](*sys.argv[2:])), flush=True)
     # Closing the producers could end the open transaction.
     os._exit(0)

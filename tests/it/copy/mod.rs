@@ -9,4 +9,5 @@ mod mirror_topics;
 mod positions;
 mod restore;
 mod verify_against;
+mod verify_records;
 mod whole;

@@ -10,6 +10,7 @@ use super::shell::Output;
 use super::state::{Deletion, Model, Outcome, Record, Topic};
 use super::steps::{KEYS, Name, Route, TOPICS};
 use super::world::{TIMEOUT, World, broker_settings};
+use crate::support::random::is_whole;
 
 /// Commands that print a whole topic from its files. The model learns from the first what retention and compaction have done.
 const WHOLE_TOPIC: &[(Name, &str)] = &[
@@ -187,6 +188,9 @@ impl World {
                 return Err(Violation::new("two formats have different records", &output));
             }
         }
+        if is_whole() && model.topics[topic].partitions.iter().all(|partition| partition.damages.is_empty()) {
+            self.compare_with_copy(topic, reading.count())?;
+        }
         // It reports the damage of other topics too.
         let listed = self.shell.run(&format!("klamm topics list -l --json -d {}", self.directory))?;
         let mut rows = listed.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -199,6 +203,19 @@ impl World {
             return Ok(());
         }
         Err(Violation::new("the list of topics has a wrong number of records", &listed))
+    }
+
+    /// `verify --records` compares the records that `consume` prints, and those after an open transaction.
+    fn compare_with_copy(&mut self, topic: Name, count: usize) -> Result<(), Violation> {
+        let copy = self.expendable_directory()?;
+        let output = self
+            .must(&format!("klamm verify {topic} --records --json -d {} --against {copy}", self.directory))?;
+        let rows = output.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let compared = rows.filter_map(|row| row["records"].as_u64()).sum::<u64>() as usize;
+        if compared == count || (compared > count && output.stderr.contains("a transaction is still open")) {
+            return Ok(());
+        }
+        Err(Violation::new("verify --records and consume disagree", &output))
     }
 
     /// In an intact partition, the table has the last record of each key that `consume` prints, unless that is a tombstone.

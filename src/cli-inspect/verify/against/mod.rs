@@ -2,29 +2,34 @@
 //! or mirror.
 //!
 //! `side.rs` describes each of the two, `copy.rs` tells the copy from the original, `pairing.rs` pairs their
-//! partitions, `partition.rs` compares a pair as `reader.rs` reads it, and `report.rs` prints the result. `produced.rs`
-//! compares the topics whose offsets were not kept, and `metadata.rs` all that is not records.
+//! partitions, `partition.rs` compares a pair as `reader.rs` reads it, and `report.rs` prints the result. `records/`
+//! compares the pairs whose offsets were not kept, by `fields.rs`, and `metadata.rs` all that is not records.
 
 mod copy;
+mod fields;
 mod metadata;
 mod pairing;
 mod partition;
-mod produced;
 mod reader;
+mod records;
 mod report;
 mod side;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_types::TopicName;
+use klamm_types::{TopicName, TopicPartition};
+use metadata::Metadata;
+use partition::{Method, Pair};
+use records::Positions;
 use report::Report;
 use side::{Side, Store};
 
-/// The default number of partitions compared concurrently. Each buffers about 2 MiB.
+/// The default number of partitions compared concurrently. Each buffers a few MiB.
 const DEFAULT_CONCURRENCY: usize = 8;
 
 #[derive(Debug)]
@@ -84,37 +89,65 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
             return Err(usage(format!("'--against': {} and {} are the same", sides[0].name, sides[1].name)));
         }
         let mut report = Report::new(&sides, options.json, options.quiet);
-        if options.by_records && produced::directory_and_cluster(&sides).is_none() {
-            return Err(usage("'--records' compares a directory with a cluster"));
-        }
         let pairing = pairing::pair(&sides, &named, options, &mut report, output).await?;
-        let pairs = pairing.partitions;
-        let bar = output.progress(pairs.iter().map(partition::Pair::span).sum(), "comparing");
-        let mut waiting = pairs.into_iter();
-        let mut running = tokio::task::JoinSet::new();
-        loop {
-            while running.len() < options.concurrency.unwrap_or(DEFAULT_CONCURRENCY)
-                && let Some(pair) = waiting.next()
-            {
-                running.spawn(pair.compare(sides.clone(), bar.clone()));
-            }
-            let Some(done) = running.join_next().await else { break };
-            let outcome = done?;
-            bar.suspend(|| report.take(&outcome, output))?;
-        }
-        bar.finish_and_clear();
-        let translated = produced::compare(&sides, &pairing.produced, options, &mut report, output).await?;
-        if options.all {
+        let mut metadata = None;
+        let mut positions = BTreeMap::new();
+        if options.all && !pairing.topics.is_empty() {
             let compared = metadata::Compared {
                 topics: &pairing.topics,
-                translated,
                 is_whole: named.is_empty(),
                 backup: pairing.backup,
             };
-            metadata::compare(&sides, &compared, &mut report, output).await?;
+            let read = metadata.insert(Metadata::read(&sides, compared).await?);
+            positions = read.positions(&pairing.partitions);
+        }
+        compare_pairs(pairing.partitions, &sides, &mut positions, options, &mut report, output).await?;
+        if let Some(metadata) = metadata {
+            metadata.compare(&positions, &mut report, output)?;
+        }
+        if pairing.may_be_made_by_client {
+            report.advise_records(output);
         }
         report.conclude(options.overlap, output)
     })
+}
+
+/// `positions` has the groups' offsets in the partitions that are compared by their records, and learns where those stand.
+async fn compare_pairs(
+    pairs: Vec<Pair>,
+    sides: &[Side; 2],
+    positions: &mut BTreeMap<[TopicPartition; 2], Positions>,
+    options: &Options<'_>,
+    report: &mut Report,
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    let bar = output.progress(pairs.iter().map(Pair::span).sum(), "comparing");
+    let mut waiting = pairs.into_iter();
+    let mut running = tokio::task::JoinSet::new();
+    loop {
+        while running.len() < options.concurrency.unwrap_or(DEFAULT_CONCURRENCY)
+            && let Some(pair) = waiting.next()
+        {
+            let (sides, bar) = (sides.clone(), bar.clone());
+            let names = pair.names();
+            let watched = positions.remove(&names).unwrap_or_default();
+            running.spawn(async move {
+                match pair.method {
+                    Method::Batches => anyhow::Ok((pair.compare(sides, bar).await, None)),
+                    Method::Records => {
+                        let (outcome, found) = records::compare(pair, sides, watched, bar).await?;
+                        Ok((outcome, Some((names, found))))
+                    }
+                }
+            });
+        }
+        let Some(done) = running.join_next().await else { break };
+        let (outcome, found) = done??;
+        positions.extend(found);
+        bar.suspend(|| report.take(&outcome, output))?;
+    }
+    bar.finish_and_clear();
+    Ok(())
 }
 
 /// The names of each requested topic on both sides. A pattern matches the topics of either.

@@ -11,7 +11,7 @@ use klamm_types::{TopicName, TopicPartition};
 
 use crate::verify::against::Options;
 use crate::verify::against::copy::Copies;
-use crate::verify::against::partition::Pair;
+use crate::verify::against::partition::{Method, Pair};
 use crate::verify::against::report::Report;
 use crate::verify::against::side::{Side, Store, Topic};
 use crate::verify::comparison::PartitionRef;
@@ -26,12 +26,11 @@ pub(super) type Topics = [BTreeMap<TopicName, Topic>; 2];
 pub(super) struct Pairing {
     /// By their names on each side.
     pub(super) topics: Vec<[TopicName; 2]>,
-    /// The partitions of those whose offsets are the same.
     pub(super) partitions: Vec<Pair>,
-    /// The others, and whether they are compacted.
-    pub(super) produced: Vec<([TopicName; 2], bool)>,
     /// The side that is a backup of the other.
     pub(super) backup: Option<usize>,
+    /// Whether a topic is compared by its batches, although neither side says that it is a copy of the other.
+    pub(super) may_be_made_by_client: bool,
 }
 
 /// Reports the topics and partitions that one side lacks, and returns the others.
@@ -54,13 +53,8 @@ pub(super) async fn pair(
     for names in &requested {
         let found = [topics[0].get(&names[0]), topics[1].get(&names[1])];
         let Some(has) = found.iter().position(Option::is_some) else {
-            bail!(
-                "topic {} does not exist in {} or in {}{}",
-                names[0],
-                sides[0].name,
-                sides[1].name,
-                partition_hint(names[0].as_str())
-            );
+            let (topic, hint) = (&names[0], partition_hint(names[0].as_str()));
+            bail!("topic {topic} does not exist in {} or in {}{hint}", sides[0].name, sides[1].name);
         };
         // Restores and mirrors copy the positions of shippers by key, into a topic that belongs to their target.
         let is_same_topic = found[0].zip(found[1]).is_some_and(|(one, other)| one.id == other.id);
@@ -77,31 +71,44 @@ pub(super) async fn pair(
             continue;
         };
         let (common, all) = (one.partitions.min(other.partitions), one.partitions.max(other.partitions));
-        let own = options.topics.iter().filter_map(|it| it.selector.named());
-        if let Some(missing) =
-            own.filter(|it| it.topic == names[0]).find_map(|it| it.missing_among(&Vec::from_iter(0..all)))
-        {
-            bail!(missing);
-        }
+        check_named_partitions(&names[0], all, options)?;
         let is_selected = |number: &i32| options.selects(&names[0], *number);
-        if (common..all).any(|number| is_selected(&number)) && !options.overlap {
-            report.partition_counts(&names[0], [one.partitions, other.partitions], output)?;
+        let is_produced = copies.is_produced(names, [one, other]);
+        let method = if options.by_records || is_produced { Method::Records } else { Method::Batches };
+        if (common..all).any(|number| is_selected(&number)) {
+            let counts = [one.partitions, other.partitions];
+            // With another number of partitions, a client has put most keys elsewhere.
+            if options.by_records && !is_produced {
+                report.incomparable_partitions(&names[0], counts, output)?;
+                continue;
+            }
+            if !options.overlap {
+                report.partition_counts(&names[0], counts, output)?;
+            }
         }
         pairing.topics.push(names.clone());
-        if options.by_records || copies.is_produced(names, [one, other]) {
-            pairing.produced.push((names.clone(), one.is_compacted || other.is_compacted));
-            continue;
-        }
+        let copy = if is_produced { None } else { copies.of_topic(names) };
+        pairing.may_be_made_by_client |= method == Method::Batches && copy.is_none();
         pairs.extend((0..common).filter(is_selected).map(|number| Pair {
             partitions: [0, 1].map(|side| partition_ref(&topics, side, &names[side], number)),
             ranges: [0..0, 0..0],
             is_compacted: one.is_compacted || other.is_compacted,
-            copy: copies.of_topic(names),
+            copy,
             overlap: options.overlap,
+            method,
         }));
     }
     pairing.partitions = with_ranges(sides, pairs, options, report, output).await?;
     Ok(pairing)
+}
+
+/// Fails if an argument names a partition that neither side has.
+fn check_named_partitions(topic: &TopicName, count: i32, options: &Options<'_>) -> anyhow::Result<()> {
+    let named = options.topics.iter().filter_map(|it| it.selector.named());
+    match named.filter(|it| it.topic == *topic).find_map(|it| it.missing_among(&Vec::from_iter(0..count))) {
+        Some(missing) => bail!(missing),
+        None => Ok(()),
+    }
 }
 
 /// Reports the pairs whose offsets are unknown, and returns the others.
@@ -153,7 +160,8 @@ fn partitions<'a>(pairs: impl IntoIterator<Item = &'a Pair>, side: usize) -> Vec
 /// Waits for a running mirror to reach the ends that the other side had, until it makes no progress for `timeout`.
 async fn catch_up(of: &Side, side: usize, pairs: &mut [Pair], timeout: Duration) {
     let Store::Cluster(cluster) = &of.store else { return };
-    let is_behind = |pair: &Pair| pair.ranges[side].end < pair.ranges[1 - side].end;
+    let is_behind =
+        |pair: &Pair| pair.method == Method::Batches && pair.ranges[side].end < pair.ranges[1 - side].end;
     let mut progressed_at = cluster.clock().elapsed();
     while pairs.iter().any(is_behind) && cluster.clock().elapsed() < progressed_at + timeout {
         cluster.clock().wait(POLL_INTERVAL).await;

@@ -6,6 +6,7 @@ use indicatif::ProgressBar;
 use klamm_record::{ControlKey, ControlType, DecompressionLimits};
 use klamm_types::TopicPartition;
 
+use crate::verify::against::fields::Mismatch;
 use crate::verify::against::reader::{Reader, Unread};
 use crate::verify::against::side::Side;
 use crate::verify::comparison::Comparison;
@@ -26,13 +27,23 @@ pub(super) struct Pair {
     /// The side that was copied from the other, if that is known.
     pub(super) copy: Option<usize>,
     pub(super) overlap: bool,
+    pub(super) method: Method,
+}
+
+/// What the sides must have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    /// Offsets, and batches unless the topic is compacted.
+    Batches,
+    /// Only the committed records and their order.
+    Records,
 }
 
 #[derive(Debug)]
 pub(super) struct Outcome {
     /// As the first side names it.
     pub(super) partition: TopicPartition,
-    /// The offsets that both sides have.
+    /// The offsets that both sides have, or the first side's offsets of the records that both have.
     pub(super) common: Range<i64>,
     pub(super) batches: u64,
     pub(super) bytes: u64,
@@ -40,15 +51,64 @@ pub(super) struct Outcome {
     pub(super) surplus: Vec<(usize, Range<i64>)>,
     /// Records that one side has erased, which are no difference either.
     pub(super) erasures: Vec<Finding>,
+    /// How many records are the same, for [`Method::Records`].
+    pub(super) records: Option<u64>,
+    /// The first of the records that differ only in their timestamps, and their number.
+    pub(super) other_timestamps: Option<(Mismatch, u64)>,
+    pub(super) warnings: Vec<String>,
     pub(super) verdict: Result<(), Stop>,
 }
 
 #[derive(Debug)]
 pub(super) enum Stop {
     Found(Finding),
+    Mismatch(Mismatch),
     /// Offsets at the start or the end that only one side has.
     OneSided(Finding),
     NotCompared(String),
+}
+
+impl Outcome {
+    /// Before anything is compared.
+    pub(super) fn new(pair: &Pair, common: Range<i64>) -> Self {
+        Self {
+            partition: pair.partitions[0].partition.clone(),
+            common,
+            batches: 0,
+            bytes: 0,
+            surplus: Vec::new(),
+            erasures: Vec::new(),
+            records: None,
+            other_timestamps: None,
+            warnings: Vec::new(),
+            verdict: Ok(()),
+        }
+    }
+}
+
+impl Stop {
+    pub(super) fn of_unread(side: usize, of: &Side, offset: i64, unread: Unread) -> Self {
+        match unread {
+            Unread::Failed(why) => Self::NotCompared(format!("{}: offset {offset}: {why}", of.name)),
+            Unread::Damaged(why) => Self::Found(Finding {
+                kind: Kind::Damage,
+                offset,
+                last_offset: offset,
+                what: "no batch can be read here".to_owned(),
+                held: vec![(vec![IDS[side]], why)],
+            }),
+        }
+    }
+
+    /// `offsets` are those of `side`.
+    pub(super) fn only_in(side: usize, offsets: Range<i64>) -> Self {
+        Self::OneSided(Finding::of_one_side(
+            side,
+            offsets,
+            "records are on one side only",
+            ["has them", "lacks them"],
+        ))
+    }
 }
 
 /// The state of a comparison.
@@ -61,6 +121,10 @@ struct Run<'a> {
 }
 
 impl Pair {
+    pub(super) fn names(&self) -> [TopicPartition; 2] {
+        self.partitions.each_ref().map(|it| it.partition.clone())
+    }
+
     fn common(&self) -> Range<i64> {
         let [one, other] = &self.ranges;
         let start = one.start.max(other.start);
@@ -68,7 +132,11 @@ impl Pair {
     }
 
     pub(super) fn span(&self) -> u64 {
-        self.common().end.abs_diff(self.common().start)
+        let offsets = match self.method {
+            Method::Batches => self.common(),
+            Method::Records => self.ranges[0].clone(),
+        };
+        offsets.end.abs_diff(offsets.start)
     }
 
     pub(super) async fn compare(self, sides: [Side; 2], bar: ProgressBar) -> Outcome {
@@ -78,8 +146,7 @@ impl Pair {
         let verdict = run.all(&bar).await;
         let (batches, bytes) = run.comparison.compared();
         let Run { surplus, erasures, .. } = run;
-        let partition = self.partitions[0].partition.clone();
-        Outcome { partition, common: self.common(), batches, bytes, surplus, erasures, verdict }
+        Outcome { batches, bytes, surplus, erasures, verdict, ..Outcome::new(&self, self.common()) }
     }
 }
 
@@ -101,11 +168,10 @@ impl Run<'_> {
         // A copy that ends before the original starts has missed records, which neither side can show.
         let missed = one.end.min(other.end)..one.start.max(other.start);
         if !pair.overlap && !missed.is_empty() {
-            let what = "one log ends before the other starts".to_owned();
-            let held = IDS.iter().zip(&pair.ranges);
-            let held = held
-                .map(|(id, range)| (vec![*id], format!("starts at {}, ends at {}", range.start, range.end)));
-            return Err(one_sided(missed, what, held.collect()));
+            let [one, other] =
+                [one, other].map(|range| format!("starts at {}, ends at {}", range.start, range.end));
+            let what = "one log ends before the other starts";
+            return Err(Stop::OneSided(Finding::of_one_side(0, missed, what, [&one, &other])));
         }
         Ok(())
     }
@@ -211,9 +277,7 @@ impl Run<'_> {
             self.surplus.push((side, first..offsets.end));
             return Ok(());
         }
-        let held =
-            vec![(vec![IDS[side]], "has them".to_owned()), (vec![IDS[1 - side]], "lacks them".to_owned())];
-        Err(one_sided(first..offsets.end, "records are on one side only".to_owned(), held))
+        Err(Stop::only_in(side, first..offsets.end))
     }
 
     fn open(&self, side: usize, position: i64) -> Result<Reader, Stop> {
@@ -222,18 +286,7 @@ impl Run<'_> {
     }
 
     fn stop(&self, side: usize, offset: i64, unread: Unread) -> Stop {
-        match unread {
-            Unread::Failed(why) => {
-                Stop::NotCompared(format!("{}: offset {offset}: {why}", self.sides[side].name))
-            }
-            Unread::Damaged(why) => Stop::Found(Finding {
-                kind: Kind::Damage,
-                offset,
-                last_offset: offset,
-                what: "no batch can be read here".to_owned(),
-                held: vec![(vec![IDS[side]], why)],
-            }),
-        }
+        Stop::of_unread(side, &self.sides[side], offset, unread)
     }
 }
 
@@ -244,16 +297,6 @@ async fn fill(reader: &mut Reader, read: &mut Read, end: i64) -> Result<(), Unre
         read.is_at_end = read.batches.is_empty();
     }
     Ok(())
-}
-
-fn one_sided(offsets: Range<i64>, what: String, held: Vec<(Vec<i32>, String)>) -> Stop {
-    Stop::OneSided(Finding {
-        kind: Kind::Difference,
-        offset: offsets.start,
-        last_offset: offsets.end - 1,
-        what,
-        held,
-    })
 }
 
 /// Whether the batch has records or commits them. Promotion appends only batches that do neither.

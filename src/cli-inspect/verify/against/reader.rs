@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_cli_base::exit::in_one_line;
 use klamm_client::{ClientError, Cluster, EmptyFetch, EmptyFetches, up_convert};
-use klamm_log_reader::LogCursor;
+use klamm_directory::Directory;
+use klamm_log_reader::{LogCursor, LogReader};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_storage::StorageError;
@@ -20,6 +21,8 @@ use crate::verify::comparison::read::Checked;
 const READ_BYTES: i32 = 1 << 20;
 /// The pause before an empty response is asked for again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) const DELETED_MEANWHILE: &str = "the offset was deleted during the comparison; run it again";
 
 /// Why a partition cannot be read further.
 #[derive(Debug)]
@@ -45,15 +48,15 @@ impl Reader {
         let source = match store {
             Store::Cluster(cluster) => Source::Leader(cluster.clone(), partition.clone()),
             Store::Directory(directory) => {
-                let log = directory
-                    .log(&partition.partition)
-                    .map_err(|error| Unread::Failed(in_one_line(&error)))?;
-                let log =
-                    log.ok_or_else(|| Unread::Failed(directory.absence(&partition.partition).to_string()))?;
-                Source::Files(Box::new(log.cursor(Offset(position))))
+                Source::Files(Box::new(Self::files(directory, partition)?.cursor(Offset(position))))
             }
         };
         Ok(Self { source, position })
+    }
+
+    pub(super) fn files(directory: &Directory, partition: &PartitionRef) -> Result<LogReader, Unread> {
+        let log = directory.log(&partition.partition).map_err(|error| Unread::Failed(in_one_line(&error)))?;
+        log.ok_or_else(|| Unread::Failed(directory.absence(&partition.partition).to_string()))
     }
 
     /// The next batches that begin before `end`. Empty if there are no more.
@@ -141,9 +144,7 @@ async fn from_leader(
 
 fn unread(error: &ClientError) -> Unread {
     match error.code() {
-        Some(ErrorCode::OffsetOutOfRange) => {
-            Unread::Failed("the offset was deleted during the comparison; run it again".to_owned())
-        }
+        Some(ErrorCode::OffsetOutOfRange) => Unread::Failed(DELETED_MEANWHILE.to_owned()),
         Some(ErrorCode::CorruptMessage) => Unread::Damaged("the broker reports it as corrupt".to_owned()),
         _ => Unread::Failed(error.to_string()),
     }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, Table};
-use klamm_types::{ByteSize, TopicName, TopicPartition};
+use klamm_types::{ByteSize, TopicName, TopicPartition, plural};
 use serde_json::json;
 
+use crate::verify::against::fields::Mismatch;
 use crate::verify::against::partition::{Outcome, Stop};
 use crate::verify::against::side::Side;
-use crate::verify::comparison::read::Finding;
+use crate::verify::comparison::read::{Finding, Kind};
 
 /// The totals of a topic.
 #[derive(Debug, Default)]
@@ -19,6 +20,8 @@ struct Row {
     partitions: usize,
     batches: u64,
     bytes: u64,
+    /// `None` unless the topic is compared by its records.
+    records: Option<u64>,
     /// Whether both sides have some offset.
     has_common: bool,
     differences: usize,
@@ -34,6 +37,8 @@ pub(super) struct Report {
     rows: BTreeMap<TopicName, Row>,
     /// Whether a difference is one that `--overlap` ignores.
     is_one_sided: bool,
+    /// Whether batches or offsets differ, which `--records` ignores.
+    has_other_batches: bool,
     /// Those in groups, ACLs and quotas, and how many of these could not be compared.
     other_differences: usize,
     others_not_compared: usize,
@@ -47,6 +52,7 @@ impl Report {
             quiet,
             rows: BTreeMap::new(),
             is_one_sided: false,
+            has_other_batches: false,
             other_differences: 0,
             others_not_compared: 0,
         }
@@ -82,6 +88,20 @@ impl Report {
         let [one, other] = &self.names;
         let what = format!("partition counts differ ({one}: {} | {other}: {})", counts[0], counts[1]);
         self.topic_difference(topic, &what, output)
+    }
+
+    pub(super) fn incomparable_partitions(
+        &mut self,
+        topic: &TopicName,
+        counts: [i32; 2],
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let counts = self.values_text(counts.map(|count| Some(count.to_string())));
+        let what = format!(
+            "partition counts differ {counts}, so its records were not compared; '--records' compares each partition with that of \
+             the same number"
+        );
+        self.setting_difference(topic, &what, output)
     }
 
     /// `values` are those of each side, if it has one.
@@ -169,42 +189,92 @@ impl Report {
     /// Prints the result for one partition and adds it to the totals.
     pub(super) fn take(&mut self, outcome: &Outcome, output: &mut Output) -> anyhow::Result<()> {
         let partition = &outcome.partition;
-        for erasure in &outcome.erasures {
-            self.print(partition, erasure, output)?;
-        }
-        match &outcome.verdict {
-            Ok(()) => {}
-            Err(Stop::Found(finding)) => self.found(partition, finding, output)?,
-            Err(Stop::OneSided(finding)) => {
-                self.is_one_sided = true;
-                self.found(partition, finding, output)?;
-            }
-            Err(Stop::NotCompared(why)) => self.not_compared(partition, why, output)?,
-        }
+        self.print_findings(outcome, output)?;
         if self.json && !self.quiet {
             let surplus = outcome.surplus.iter().map(|(side, offsets)| {
                 json!({"side": &*self.names[*side], "from": offsets.start, "to": offsets.end})
             });
-            output.json(&json!({
+            let mut summary = json!({
                 "topic": partition.topic.as_str(),
                 "partition": partition.partition,
                 "from": outcome.common.start,
                 "to": outcome.common.end,
                 "batches": outcome.batches,
                 "bytes": outcome.bytes,
-                "equal": outcome.verdict.is_ok(),
+                "equal": outcome.verdict.is_ok() && outcome.other_timestamps.is_none(),
                 "only_in": surplus.collect::<Vec<_>>(),
-            }))?;
+            });
+            if let Some(records) = outcome.records {
+                summary["records"] = records.into();
+            }
+            output.json(&summary)?;
         }
         let row = self.row(&partition.topic);
         row.partitions += 1;
         row.has_common |= !outcome.common.is_empty();
         row.batches += outcome.batches;
         row.bytes += outcome.bytes;
+        if let Some(records) = outcome.records {
+            *row.records.get_or_insert(0) += records;
+        }
         for (side, offsets) in &outcome.surplus {
             row.surplus[*side] += offsets.end.abs_diff(offsets.start);
         }
         Ok(output.flush_all()?)
+    }
+
+    fn print_findings(&mut self, outcome: &Outcome, output: &mut Output) -> anyhow::Result<()> {
+        let partition = &outcome.partition;
+        for warning in &outcome.warnings {
+            output.warn(format_args!("{partition}: {warning}"));
+        }
+        for erasure in &outcome.erasures {
+            self.print(partition, erasure, output)?;
+        }
+        if let Some((first, count)) = &outcome.other_timestamps {
+            let mut first = first.clone();
+            first.finding.what = format!("only the timestamp differs in {}", plural(*count, "record"));
+            self.mismatch(partition, &first, output)?;
+        }
+        let finding = match &outcome.verdict {
+            Ok(()) => return Ok(()),
+            Err(Stop::Mismatch(mismatch)) => return self.mismatch(partition, mismatch, output),
+            Err(Stop::NotCompared(why)) => return self.not_compared(partition, why, output),
+            Err(Stop::Found(finding)) => finding,
+            Err(Stop::OneSided(finding)) => {
+                self.is_one_sided = true;
+                finding
+            }
+        };
+        self.has_other_batches |= outcome.records.is_none() && finding.kind == Kind::Difference;
+        self.found(partition, finding, output)
+    }
+
+    fn mismatch(
+        &mut self,
+        partition: &TopicPartition,
+        mismatch: &Mismatch,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        if !self.json {
+            return self.found(partition, &mismatch.finding, output);
+        }
+        self.row(&partition.topic).differences += 1;
+        let mut object = mismatch.finding.to_json(partition, "sides", |ids| json!(self.names_of(ids)));
+        object["field"] = mismatch.field.name().into();
+        object["offsets"] = json!(mismatch.offsets);
+        Ok(output.json(&object)?)
+    }
+
+    fn names_of(&self, ids: &[i32]) -> Vec<&str> {
+        ids.iter().map(|id| &*self.names[usize::from(*id != 0)]).collect()
+    }
+
+    /// Advises `--records` if batches or offsets have differed.
+    pub(super) fn advise_records(&self, output: &mut Output) {
+        if self.has_other_batches && !self.quiet {
+            output.info("a copy that a client has made has other batches and offsets; '--records' compares only the records");
+        }
     }
 
     fn found(
@@ -223,34 +293,40 @@ impl Report {
         finding: &Finding,
         output: &mut Output,
     ) -> anyhow::Result<()> {
-        let names =
-            |ids: &[i32]| ids.iter().map(|id| &*self.names[usize::from(*id != 0)]).collect::<Vec<_>>();
         if self.json {
-            output.json(&finding.to_json(partition, "sides", |ids| json!(names(ids))))?;
+            output.json(&finding.to_json(partition, "sides", |ids| json!(self.names_of(ids))))?;
         } else {
-            output.sentence(finding.describe(partition, |ids| names(ids).join(" and ")))?;
+            output.sentence(finding.describe(partition, |ids| self.names_of(ids).join(" and ")))?;
         }
         Ok(())
     }
 
     /// Prints the summary and returns the exit code.
     pub(super) fn conclude(self, is_overlap: bool, output: &mut Output) -> anyhow::Result<Exit> {
-        let mut table =
-            Table::new(["TOPIC", ">PARTITIONS", ">BATCHES", ">SIZE", ">DIFFERENCES", ">NOT COMPARED"]);
+        let mut headings = vec!["TOPIC", ">PARTITIONS", ">BATCHES", ">SIZE", ">DIFFERENCES", ">NOT COMPARED"];
+        let has_records = self.rows.values().any(|row| row.records.is_some());
+        if has_records {
+            headings.push(">RECORDS");
+        }
+        let mut table = Table::new(headings);
         for (topic, row) in self.rows.iter().filter(|_| !self.quiet) {
             for (name, count) in self.names.iter().zip(row.surplus).filter(|(_, count)| *count > 0) {
                 output.info(format_args!(
                     "topic {topic}: {count} offsets were not compared: they are only in {name}"
                 ));
             }
-            table.row([
+            let mut cells = vec![
                 topic.to_string(),
                 row.partitions.to_string(),
                 row.batches.to_string(),
                 ByteSize(row.bytes).to_string(),
                 row.differences.to_string(),
                 row.not_compared.to_string(),
-            ]);
+            ];
+            if has_records {
+                cells.push(row.records.map_or_else(|| "-".to_owned(), |records| records.to_string()));
+            }
+            table.row(cells);
         }
         if !self.json {
             output.table(&table)?;

@@ -1,9 +1,10 @@
 //! The buffered batches of a replica, and the findings of a comparison. Performs no I/O.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use klamm_record::Batch;
-use klamm_types::TopicPartition;
+use klamm_types::{TopicPartition, plural};
 use serde_json::{Value, json};
 
 /// A batch and its CRC error, if any.
@@ -100,7 +101,27 @@ pub(crate) struct Finding {
     pub(crate) held: Vec<(Vec<i32>, String)>,
 }
 
+/// Tells keys or values apart without quoting them.
+pub(crate) fn describe_bytes(part: Option<&[u8]>) -> String {
+    match part {
+        Some(bytes) => format!("{} ({:08x})", plural(bytes.len(), "byte"), klamm_record::crc32c(bytes)),
+        None => "null".to_owned(),
+    }
+}
+
 impl Finding {
+    /// A difference at offsets of `side`, which is 0 or 1. `held` describes that side, and then the other.
+    pub(crate) fn of_one_side(side: usize, offsets: Range<i64>, what: &str, held: [&str; 2]) -> Self {
+        let ids = [side, 1 - side].map(|side| vec![i32::from(side == 1)]);
+        Self {
+            kind: Kind::Difference,
+            offset: offsets.start,
+            last_offset: offsets.end - 1,
+            what: what.to_owned(),
+            held: ids.into_iter().zip(held.map(str::to_owned)).collect(),
+        }
+    }
+
     /// Extends it by `next`, if that says the same of the offsets that follow. Returns whether it does.
     pub(crate) fn join(&mut self, next: &Self) -> bool {
         let continues =

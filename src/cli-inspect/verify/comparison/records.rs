@@ -12,7 +12,7 @@ use klamm_record::{ControlKey, ControlType, DecompressionLimits, Record};
 use siphasher::sip128::SipHasher13;
 
 use crate::verify::comparison::erased;
-use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
+use crate::verify::comparison::read::{Checked, Finding, Kind, Read, describe_bytes};
 
 /// The maximum number of tracked records, which takes about 100 MiB.
 const PENDING_MAX: usize = 1 << 20;
@@ -328,12 +328,8 @@ fn is_same(one: &Record, other: &Record) -> bool {
 }
 
 fn describe(record: &Record) -> String {
-    let part = |part: &Option<bytes::Bytes>| match part {
-        Some(bytes) => format!("{} bytes ({:08x})", bytes.len(), klamm_record::crc32c(bytes)),
-        None => "null".to_owned(),
-    };
-    let key = part(&record.key);
-    let value = part(&record.value);
+    let key = describe_bytes(record.key.as_deref());
+    let value = describe_bytes(record.value.as_deref());
     format!("key {key}, value {value}, {} headers, timestamp {}", record.headers.len(), record.timestamp_ms)
 }
 

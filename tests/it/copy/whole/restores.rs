@@ -120,7 +120,7 @@ fn a_restore_by_producing_is_compared_by_its_records() {
     backup.compare(&target, "").failed(3);
     backup.compare(&target, "--overlap").succeeded();
     produce(&target, "t", "other");
-    assert!(backup.compare(&target, "--overlap").out.contains("t-0: offset 3: the records differ"));
+    assert!(backup.compare(&target, "--overlap").out.contains("t-0: offset 3: the value differs"));
 }
 
 #[test]

@@ -36,6 +36,7 @@ pages! {
     changing_nodes: "docs/servers/changing-nodes.md",
     cluster: "docs/servers/cluster.md",
     command_line: "docs/reference/command-line.md",
+    comparing: "docs/reference/comparing.md",
     consumer_groups: "docs/applications/consumer-groups.md",
     copying_a_node: "docs/copies/copying-a-node.md",
     csv: "docs/shell/csv.md",
