@@ -12,14 +12,19 @@ const FIRST: &[u8] = b"\0\0\0\0\x01\x18";
 const SECOND: &[u8] = b"\0\0\0\0\x02\x0e";
 
 impl Project {
-    /// Stores a version of `sales-value` with one field, as a registry does.
+    /// Stores a schema as a registry does. Its version is its ID.
+    pub(super) fn register_schema(&self, subject: &str, id: i32, kind: &str, schema: &str) {
+        let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": id, "magic": 1 });
+        let value =
+            json!({ "subject": subject, "version": id, "id": id, "schemaType": kind, "schema": schema });
+        self.pipe(format!("{key}|{value}"), "produce _schemas -K |").succeeded();
+    }
+
+    /// Stores a version of `sales-value` with one field.
     fn register(&self, id: i32, field: &str) {
-        let key = json!({ "keytype": "SCHEMA", "subject": "sales-value", "version": id, "magic": 1 });
         let schema =
             json!({ "type": "record", "name": "Sale", "fields": [{ "name": field, "type": "long" }] });
-        let value =
-            json!({ "subject": "sales-value", "version": id, "id": id, "schema": schema.to_string() });
-        self.pipe(format!("{key}|{value}"), "produce _schemas -K |").succeeded();
+        self.register_schema("sales-value", id, "AVRO", &schema.to_string());
     }
 
     fn with_sales() -> Self {

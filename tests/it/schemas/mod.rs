@@ -3,7 +3,10 @@
 mod directories;
 mod files;
 mod limits;
+mod numbers;
+mod prefixes;
 mod protobuf;
 mod queries;
 pub mod supervised_registry;
+mod unasked;
 mod values;

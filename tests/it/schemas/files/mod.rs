@@ -60,7 +60,7 @@ impl Project {
         self.pipe(String::from_iter(values.iter().map(line)), &format!("produce {topic} --json")).succeeded();
     }
 
-    fn hex(&self, topic: &str) -> String {
+    pub(super) fn hex(&self, topic: &str) -> String {
         self.run(&format!("consume {topic} -e -f '%s{{hex}} '")).succeeded()
     }
 }
