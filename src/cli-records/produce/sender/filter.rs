@@ -1,7 +1,7 @@
 //! `--grep`, `--where` and `--jq`: decides what becomes of a line.
 //!
 //! A line that cannot be processed may have what the flags were meant to keep out, and jq's errors quote their input. So
-//! nothing that leaves this module has any of its text.
+//! a [`Failure`] has no text, and no message can show the line.
 
 use std::borrow::Cow;
 use std::ops::Range;
