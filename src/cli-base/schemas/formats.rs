@@ -167,7 +167,7 @@ impl Formats {
         let compile = || LineFormat::parse(&property.value, zones::local).map(Arc::new);
         match self.rules[index].lines.get_or_init(compile) {
             Ok(lines) => Ok(Some(lines)),
-            Err(why) => Err(bad_file(format!("{property}: {why}"))),
+            Err(why) => Err(bad_file(of_expression(property, why))),
         }
     }
 
@@ -238,7 +238,7 @@ fn rules_of(properties: Vec<FormatProperty>) -> Result<Vec<Rule>, String> {
         let index = *indexes.entry(property.topics.clone()).or_insert(rules.len());
         if index == rules.len() {
             let topics = TopicSelector::of_whole_topics(&property.topics, "a format is a whole topic's")
-                .map_err(|why| format!("{property}: {why}"))?;
+                .map_err(|why| of_expression(&property, &why))?;
             rules.push(Rule { topics, properties: Default::default(), lines: OnceLock::new() });
         }
         let setting = property.setting;
@@ -257,6 +257,14 @@ fn rules_of(properties: Vec<FormatProperty>) -> Result<Vec<Rule>, String> {
     Ok(rules)
 }
 
+/// The report of a regular expression repeats it on several lines before the reason.
+fn of_expression(property: &FormatProperty, why: &str) -> String {
+    match why.rsplit_once("\nerror: ") {
+        Some((_, reason)) => format!("{property}: not a regular expression: {reason}"),
+        None => format!("{property}: {why}"),
+    }
+}
+
 fn load(side: Side, file: &FormatProperty, message: Option<&FormatProperty>) -> anyhow::Result<SchemaFile> {
     let name = message.map(|message| message.value.as_str());
     let path = if is_number(&file.value) {
@@ -269,7 +277,9 @@ fn load(side: Side, file: &FormatProperty, message: Option<&FormatProperty>) -> 
     SchemaFile::load(side, &path, name).map_err(|error| {
         let why = in_one_line(&error);
         let cause = message.filter(|_| why.contains(side.message_flag())).unwrap_or(file);
-        bad_file(format!("{cause}: {}", without_flags(&why, side, file)))
+        let why = without_flags(&why, side, cause);
+        let names_property = why.contains(&cause.key_of(cause.setting));
+        bad_file(if names_property { format!("{}: {why}", cause.place()) } else { format!("{cause}: {why}") })
     })
 }
 
@@ -281,12 +291,12 @@ fn check_path(path: &Path) -> Result<(), String> {
     if found.is_file() || found.is_dir() { Ok(()) } else { Err("not a regular file".to_owned()) }
 }
 
-/// Rewords a message about the flags of `side`, for a user who has written `file` and its kin in their place.
-pub(super) fn without_flags(message: &str, side: Side, file: &FormatProperty) -> String {
+/// Rewords a message about the flags of `side`, for a user who has written `property` and its kin in their place.
+pub(super) fn without_flags(message: &str, side: Side, property: &FormatProperty) -> String {
     let (file_setting, message_setting) = settings_of(side);
     let mut message = message.to_owned();
     for (flag, setting) in [(side.schema_flag(), file_setting), (side.message_flag(), message_setting)] {
-        let key = file.key_of(setting);
+        let key = property.key_of(setting);
         message = message.replace(&format!("'{flag} "), &format!("'{key}="));
         message = message.replace(&format!("'{flag}'"), &key);
     }

@@ -208,7 +208,8 @@ fn mistakes_in_formats(dir: &Path) -> Findings {
     let mut findings = Findings::default();
     for mistake in Formats::mistakes_in(dir) {
         let what = mistake.strip_prefix(&name).unwrap_or(&mistake);
-        findings.push(Finding::damage(&*file, what, Remedy::Nothing).with_severity(Severity::Note));
+        let remedy = Remedy::Manual("edit the file");
+        findings.push(Finding::damage(&*file, what, remedy).with_severity(Severity::Note));
     }
     findings
 }
