@@ -283,12 +283,16 @@ def created_by_commands(world):
         klamm_out("configs", "set", "client-metrics:m", f"metrics=m{number:030000}", *directory)
     expect("the first metadata segment", (folder / "1/__cluster_metadata-0" / f"{0:020}.log").exists(), False)
     expect("internal partitions", len(list((folder / "1").glob("__*"))), 3)
+    formats = folder / "1/formats.properties"
+    formats.write_text("topic.lines.parse=(?<number>\\d+)\n")
     kafka = KafkaBroker(folder, "--standalone", "--adopt")
     world.running.append(kafka)
     expect("what Kafka's tool shows", committed(world, kafka.bootstrap), [("lines", "0", "1")])
     ship_and_read(2, "-b", kafka.bootstrap)
+    expect("the sum by the format of -F", klamm_out("count", "lines", "--sum", ".number", "-F", formats, "-b", kafka.bootstrap), b"2\t3\n")
     kafka.stop()
     ship_and_read(3, *directory)
+    expect("the sum by the directory's format", klamm_out("count", "lines", "--sum", ".number", *directory), b"3\t6\n")
 
 
 def other_voters(world):

@@ -2,6 +2,7 @@
 
 mod directories;
 mod files;
+mod formats;
 mod limits;
 mod numbers;
 mod prefixes;

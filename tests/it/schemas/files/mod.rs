@@ -13,9 +13,9 @@ use crate::support::{CommandOutput, klamm, run, run_with_input};
 
 const ORDER: &str = "syntax = \"proto3\"; package shop; message Order { int64 id = 1; string who = 2; }";
 const SALE: &str = r#"{"type":"record","name":"Sale","fields":[{"name":"id","type":"long"},{"name":"who","type":"string"}]}"#;
-const ANNA: &str = "{\"id\":7,\"who\":\"anna\"}\n";
-const ANNA_PROTOBUF: &[u8] = b"\x08\x07\x12\x04anna";
-const ANNA_AVRO: &[u8] = b"\x0e\x08anna";
+pub(super) const ANNA: &str = "{\"id\":7,\"who\":\"anna\"}\n";
+pub(super) const ANNA_PROTOBUF: &[u8] = b"\x08\x07\x12\x04anna";
+pub(super) const ANNA_AVRO: &[u8] = b"\x0e\x08anna";
 
 /// A working directory with `order.proto` and `sale.avsc`, whose commands use the log directory `data` in it.
 pub(super) struct Project(pub(super) TempDir);
