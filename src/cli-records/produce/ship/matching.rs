@@ -121,6 +121,7 @@ impl<'a> Matcher<'a> {
         matcher.by_time();
         matcher.drafts.iter_mut().for_each(Draft::by_name_if_copied);
         matcher.drafts.iter_mut().for_each(Draft::by_rotation);
+        matcher.drafts.iter_mut().for_each(Draft::by_dated_name);
         matcher.drafts.iter_mut().for_each(Draft::notice_truncation);
         matcher.by_copy();
         matcher.by_search(false);
@@ -483,6 +484,24 @@ impl Draft<'_> {
                 }
             }
             true
+        });
+    }
+
+    /// A compression that has lost its time may seem newer than later logs, but a name with a date stays.
+    fn by_dated_name(&mut self) {
+        let original = self.root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let is_late = |it: &&mut Candidate| {
+            it.is_free() && rotation::is_compressed(it.file.name()) && !it.file.stamp.has_kept_time()
+        };
+        let free = self.candidates.iter_mut().filter(is_late);
+        let mut free: HashMap<String, &mut Candidate> =
+            free.map(|it| (rotation::uncompressed(it.file.name()).to_owned(), it)).collect();
+        self.unused.retain(|position| {
+            let name = &position.name;
+            if !is_sought(position) || name == original || rotation::is_counted(name, original) {
+                return true;
+            }
+            !free.get_mut(name).is_some_and(|candidate| candidate.offer(position, Basis::Rotation))
         });
     }
 

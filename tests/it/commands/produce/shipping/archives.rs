@@ -18,6 +18,17 @@ fn rotation(log: &str, renamed: &str) -> String {
 }
 
 #[test]
+fn a_short_log_that_is_compressed_after_the_next_rotation_is_sent_once() {
+    let site = Site::new();
+    let first = "app.log.20260101-100000";
+    let logs = format!("seq 3 > {first}; touch -d '-2 seconds' {first}; seq 4 1000 > app.log");
+    site.ship_after(&format!("{logs}; touch -d '-1 second' app.log"), "app.log*", 0);
+    let rotation = "mv app.log app.log.20260101-100001; touch app.log";
+    site.ship_after(&format!("gzip < {first} > {first}.gz; rm {first}; {rotation}"), "app.log*", 0);
+    assert!(site.shipped() == numbers(1000));
+}
+
+#[test]
 fn a_compressed_file_continues_a_vanished_one_whatever_their_names_are() {
     for (log, pattern, renamed, archive) in [
         ("app.log", " old/*", "x", "old/2027-01-05.0.log.gz"),
