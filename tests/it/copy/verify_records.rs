@@ -217,9 +217,9 @@ fn compacted_copies_must_have_the_same_last_record_of_each_key() {
             if change == "nothing" {
                 assert_eq!(whole.get(&partition), None, "{case}");
             }
-            // Within one millisecond, a record that has replaced the copy's last one looks like an altered one.
+            // If both end in the same millisecond, nothing may tell which side has replaced the other's last record.
             let is_ambiguous = original.last().unwrap()["timestamp"] == copy.last().unwrap()["timestamp"]
-                && !original.contains(copy.last().unwrap());
+                && !original.starts_with(copy);
             if change == "nothing" || (change != "altered" && !is_ambiguous) {
                 assert_eq!(overlap.get(&partition), None, "{case}");
             }

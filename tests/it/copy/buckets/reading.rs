@@ -224,3 +224,13 @@ fn a_follower_stops_when_a_backup_cuts_what_it_has_read() {
     assert_eq!(run(&mut bucket.command("consume t -e -d s3://b/p")).succeeded(), "a\nb\nc\nd\n");
     assert!(follower.wait().failed(1).contains("has cut t-0"));
 }
+
+#[test]
+fn a_bucket_is_a_side_of_a_comparison_by_records() {
+    let scene = Scene::backed_up();
+    let compare =
+        || scene.in_bucket(&format!("verify t --records --json --against {}", scene.source.address()));
+    assert_eq!(compare().json().iter().map(|row| row["records"].as_u64().unwrap()).sum::<u64>(), 20);
+    scene.produce("t", 20..21);
+    compare().failed(3);
+}
