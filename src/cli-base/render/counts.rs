@@ -174,6 +174,9 @@ impl Counter {
                         if index < self.by.len() { &mut problems.misfits } else { &mut problems.failed };
                     kind.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
                 }
+                Err(QueryError::Misfit) if input.origin.lines.is_some() => {
+                    problems.misfits.add(input, || "it does not fit the topic's format".to_owned());
+                }
                 Err(error @ QueryError::Misfit) => problems.misfits.add(input, || error.to_string()),
                 Err(error) if error.is_of_record() => problems.failed.add(input, || error.to_string()),
                 Err(error) => return Err(error),

@@ -271,6 +271,7 @@ fn a_mistake_is_named_with_its_line_and_stops_only_who_needs_the_format() {
         "{error}"
     );
     project.pipe("no number", "produce prod-app").succeeded();
+    assert!(project.run("count prod-app --by .id").err.contains("it does not fit the topic's format"));
     assert!(
         project.run("count prod-app --where .id").err.contains("1 line that did not fit the topic's format")
     );
