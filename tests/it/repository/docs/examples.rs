@@ -42,6 +42,7 @@ pages! {
     csv: "docs/shell/csv.md",
     disaster_recovery: "docs/copies/disaster-recovery.md",
     erasing: "docs/shell/erasing.md",
+    formats: "docs/shell/formats.md",
     growing: "docs/servers/growing.md",
     incident: "docs/shell/incident.md",
     inspecting: "docs/shell/inspecting.md",
