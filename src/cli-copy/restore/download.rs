@@ -60,6 +60,8 @@ pub(super) fn run(args: &Args, source: &Location, dir: &Path, output: &mut Outpu
         let copied = copy_all(args, source, &entries, dir, &bar);
         bar.finish_and_clear();
         copied?;
+    } else {
+        leftovers_in(&*RealDisk::new(), dir, &entries)?;
     }
     let what = format!("{} ({}) into {}", plural(files, "file"), ByteSize(bytes), dir.display());
     if args.copy.json {

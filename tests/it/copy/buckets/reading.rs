@@ -125,6 +125,7 @@ fn the_newest_records_of_a_large_topic_take_a_handful_of_requests() {
 fn a_plain_copy_of_a_directory_is_read_and_not_written() {
     let (bucket, dir) = (Bucket::start(), tempfile::tempdir().unwrap());
     run_with_input(bucket.command("produce t -d").arg(dir.path()), "a\nb\n").succeeded();
+    fs::write(dir.path().join("formats.properties"), "topic.t.parse=logfmt").unwrap();
     let entries = |dir| fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
     for path in entries(dir.path().to_owned()).flat_map(|path| entries(path.clone()).chain([path])) {
         if let Ok(bytes) = fs::read(&path) {
@@ -134,6 +135,12 @@ fn a_plain_copy_of_a_directory_is_read_and_not_written() {
     }
     assert_eq!(run(bucket.command("consume t -e -d").arg("s3://b/a b/")).succeeded(), "a\nb\n");
     run(bucket.command("verify").arg("s3://b/a b")).succeeded();
+    let prepared = tempfile::tempdir().unwrap();
+    fs::write(prepared.path().join("formats.properties"), "topic.t.parse=json").unwrap();
+    for line in ["restore -d", "restore --execute -d"] {
+        let restore = run(bucket.command(line).arg(prepared.path()).arg("s3://b/a b"));
+        assert!(restore.failed(1).contains("is not empty: it has formats.properties"), "{line}");
+    }
     let source = Server::start(&[]);
     let backup = run(bucket.command("backup -b").args([source.address(), "s3://b/a b"]));
     assert!(backup.failed(1).contains("give a prefix that is empty"));
