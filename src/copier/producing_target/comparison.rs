@@ -1,14 +1,13 @@
 //! Finds out whether a target partition holds the restored records, by comparing it with the stored log.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 
-use bytes::Bytes;
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, ReadState,
 };
 use klamm_record::{BatchError, BatchHeader, Record, RecordRef};
-use klamm_types::{Boxed, Offset, ProducerId, TopicPartition, Uuid};
+use klamm_types::{ProducerId, TopicPartition, Uuid};
 
 use super::resume_group::Entry;
 use crate::directory_source::{CommittedRecords, StoredLog};
@@ -21,19 +20,12 @@ pub struct PartitionContents {
     pub end: i64,
     /// How many records were compared and found equal.
     pub equal: u64,
-    /// The batches that those are in, and their size.
-    pub batches: u64,
-    pub bytes: u64,
     /// The first offset that has another record than the one that belongs there.
     pub other_at: Option<i64>,
     /// Whether all committed records have been written.
     pub is_complete: bool,
     /// Whether another producer has written after them.
     pub has_later: bool,
-    /// The first offset whose record is missing, although compaction would have kept it. Only [`compare_all`] finds it.
-    pub missing_at: Option<i64>,
-    /// The offset after the last committed record. Only [`compare_all`] finds it.
-    pub expected_end: i64,
 }
 
 struct Comparison<'a> {
@@ -41,37 +33,7 @@ struct Comparison<'a> {
     entry: Option<&'a Entry>,
     base: Option<i64>,
     last_producer: Option<ProducerId>,
-    last_batch: Option<Offset>,
     contents: PartitionContents,
-    /// If the records that the target lacks are looked at.
-    removed: Option<Removed>,
-    /// The target's log start offset, below which nothing counts as removed.
-    start: i64,
-}
-
-/// The records that the target lacks between those that it has.
-#[derive(Default)]
-struct Removed {
-    is_compacted: bool,
-    /// The offsets of those that only a later record with their key can account for.
-    unreplaced: HashMap<Bytes, i64>,
-    first_lost: Option<i64>,
-}
-
-impl Removed {
-    fn add(&mut self, record: &Record, offset: i64) {
-        match &record.key {
-            _ if !self.is_compacted => self.first_lost = self.first_lost.or(Some(offset)),
-            // The key shares the memory of its whole batch.
-            Some(key) if record.value.is_some() => {
-                self.unreplaced.insert(Bytes::copy_from_slice(key), offset);
-            }
-            Some(key) => {
-                self.unreplaced.remove(key);
-            }
-            None => {}
-        }
-    }
 }
 
 enum Failure {
@@ -119,37 +81,10 @@ async fn from_any_base<F: Future<Output = Result<PartitionContents, CopyError>>>
     Ok(if from_zero.equal > contents.equal { from_zero } else { contents })
 }
 
-/// Compares every record in `offsets`, and looks for those that the target lacks.
-pub fn compare_all<'a>(
-    cluster: &'a Cluster,
-    partition: &'a TopicPartition,
-    offsets: Range<i64>,
-    log: &'a StoredLog,
-    is_compacted: bool,
-) -> Boxed<'a, Result<PartitionContents, CopyError>> {
-    Box::pin(async move {
-        let compare = |base| {
-            let removed = Some(Removed { is_compacted, ..Removed::default() });
-            let comparison = Comparison { removed, start: offsets.start, ..Comparison::new(log, None, base) };
-            comparison.run(cluster, partition, offsets.clone())
-        };
-        from_any_base((offsets.start == 0).then_some(0), compare).await
-    })
-}
-
 impl<'a> Comparison<'a> {
     fn new(log: &StoredLog, entry: Option<&'a Entry>, base: Option<i64>) -> Self {
         let records = CommittedRecords::new(log, BTreeSet::new());
-        Self {
-            records,
-            entry,
-            base,
-            last_producer: None,
-            last_batch: None,
-            contents: PartitionContents::default(),
-            removed: None,
-            start: 0,
-        }
+        Self { records, entry, base, last_producer: None, contents: PartitionContents::default() }
     }
 
     async fn run(
@@ -163,31 +98,11 @@ impl<'a> Comparison<'a> {
         }
         let base = self.base.unwrap_or(0);
         if self.contents.other_at.is_none() {
-            self.pass_to(offsets.end, base)?;
+            self.records.skip_to(offsets.end - base)?;
             self.contents.is_complete = self.records.peek()?.is_none();
             self.contents.has_later = base + self.records.count() < offsets.end;
         }
-        if let Some(removed) = self.removed {
-            // The records of other producers may have replaced any key.
-            let unreplaced = removed.unreplaced.into_values().min().filter(|_| !self.contents.has_later);
-            self.contents.missing_at = removed.first_lost.or(unreplaced);
-            self.records.skip_to(i64::MAX)?;
-            self.contents.expected_end = base + self.records.count();
-        }
         Ok(PartitionContents { base, end: offsets.end, ..self.contents })
-    }
-
-    /// Advances the stored records to the one that belongs at `offset`.
-    fn pass_to(&mut self, offset: i64, base: i64) -> Result<(), ReadError> {
-        let Some(removed) = &mut self.removed else { return self.records.skip_to(offset - base) };
-        self.records.skip_to(self.start - base)?;
-        while base + self.records.count() < offset {
-            let at = base + self.records.count();
-            let Some(record) = self.records.peek()? else { break };
-            removed.add(record, at);
-            self.records.advance();
-        }
-        Ok(())
     }
 
     async fn read(
@@ -230,21 +145,14 @@ impl<'a> Comparison<'a> {
         let offset = found.offset.0;
         // If the target has deleted the first records, their number is still in the sequence numbers.
         let base = *self.base.get_or_insert(offset - i64::from(found.sequence.max(0)));
-        self.pass_to(offset, base).map_err(Failure::Source)?;
+        self.records.skip_to(offset - base).map_err(Failure::Source)?;
         let is_in_sequence = self.entry.map(|entry| entry.producer_at(offset)).is_none_or(|expected| {
             (batch.producer_id, found.sequence) == (expected.id, expected.base_sequence)
         });
         match self.records.peek().map_err(Failure::Source)? {
             Some(stored) if offset >= base && is_in_sequence && is_equal(stored, found) => {
-                if let Some((removed, key)) = self.removed.as_mut().zip(found.key) {
-                    removed.unreplaced.remove(key);
-                }
                 self.records.advance();
                 self.contents.equal += 1;
-                if self.last_batch.replace(batch.base_offset) != Some(batch.base_offset) {
-                    self.contents.batches += 1;
-                    self.contents.bytes += batch.size() as u64;
-                }
                 self.last_producer = Some(batch.producer_id);
                 return Ok(ControlFlow::Continue(()));
             }

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+pub use comparison::PartitionContents;
 use comparison::compare;
-pub use comparison::{PartitionContents, compare_all};
 use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
 use klamm_client::{ClientError, Cluster};
 use klamm_config::CLEANUP_POLICY;
@@ -277,14 +277,6 @@ impl ProducingTarget {
             )
         };
         Ok((0..).zip(&stored.logs).enumerate().map(entry).collect())
-    }
-
-    /// The groups of a topic with the offsets of a target whose partitions have these contents.
-    pub fn translate_for(
-        stored: &StoredTopic,
-        partitions: Vec<PartitionContents>,
-    ) -> Result<Vec<Group>, CopyError> {
-        Self::translate(stored, &Inspection { partitions, ..Inspection::default() })
     }
 
     /// The groups of a finished topic, with the target's offsets.
