@@ -2261,7 +2261,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__count)
-            opts="-p -R -i -v -b -d -F -X -h --by --per --empty-periods --top --sum --min --max --mean --percentiles --distinct --json --partitions --since --until --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --uncommitted --schemas --schemas-user --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-p -R -i -v -b -d -F -X -h --by --per --empty-periods --top --sort --sum --min --max --mean --percentiles --distinct --json --partitions --since --until --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --uncommitted --schemas --schemas-user --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2276,6 +2276,10 @@ _klamm() {
                     return 0
                     ;;
                 --top)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --sort)
                     COMPREPLY=()
                     return 0
                     ;;
@@ -2568,7 +2572,7 @@ _klamm() {
                     return 0
                     ;;
                 --key-encoding)
-                    COMPREPLY=($(compgen -W "text hex base64" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "text hex base64 short integer long float double" -- "${cur}"))
                     return 0
                     ;;
                 --grep)
@@ -2666,7 +2670,7 @@ _klamm() {
                     return 0
                     ;;
                 --key-encoding)
-                    COMPREPLY=($(compgen -W "text hex base64" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "text hex base64 short integer long float double" -- "${cur}"))
                     return 0
                     ;;
                 --format)
@@ -3795,7 +3799,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --no-decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --key-message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -o -k -R -H -p -z -a -T -b -d -F -X -i -v -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --no-decompress --null --drain --grep --where --jq --count --resume --follow --offset --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --key-message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --ignore-case --invert-match --fixed-strings --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3849,12 +3853,32 @@ _klamm() {
                     COMPREPLY=()
                     return 0
                     ;;
+                --grep)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --where)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --jq)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --count)
                     COMPREPLY=()
                     return 0
                     ;;
                 -c)
                     COMPREPLY=()
+                    return 0
+                    ;;
+                --offset)
+                    COMPREPLY=($(compgen -W "beginning end" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "beginning end" -- "${cur}"))
                     return 0
                     ;;
                 --shipper)
