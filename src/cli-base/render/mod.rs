@@ -306,7 +306,7 @@ impl Renderer {
             }
             Layout::Format(format) => format.write(record, iteration, out)?,
             Layout::View(view) => {
-                view.write(record, self.lines.as_ref().or(record.origin.lines), &self.highlighter, out)
+                view.write(record, self.lines.as_ref().or(record.origin.lines), &self.highlighter, out);
             }
             // As for `--where`, a tombstone is no input.
             Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}

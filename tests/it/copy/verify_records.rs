@@ -137,7 +137,7 @@ fn the_first_field_that_differs_is_named_with_both_offsets() {
         };
         match change {
             "nothing" => {
-                assert!(!forward.contains_key(&partition) && !backward.contains_key(&partition), "{case}")
+                assert!(!forward.contains_key(&partition) && !backward.contains_key(&partition), "{case}");
             }
             "shorter" | "later" => {
                 let last = originals[partition].len() - 1;
@@ -187,7 +187,7 @@ fn compacted_copies_must_have_the_same_last_record_of_each_key() {
         // Both sides keep the first record, so they always have one in common.
         let mut log = vec![record("first", Some("kept"), 0)];
         for index in 1..3 + random.below(12) {
-            let value = Some(index.to_string()).filter(|_| !random.one_in(4));
+            let value = if random.one_in(4) { None } else { Some(index.to_string()) };
             log.push(record(["a", "b", "c", "d"][random.below(4)], value.as_deref(), index / per_ms));
         }
         let mut copied = log.clone();
@@ -267,7 +267,7 @@ fn other_numbers_of_partitions_and_corrupt_batches_are_not_equal() {
     let home = Home::new();
     let log = vec![record("k", Some("a long enough value"), 0)];
     home.write("one", "", "", std::slice::from_ref(&log));
-    home.write("two", "", "", &[log.clone(), Vec::new()]);
+    home.write("two", "", "", &[log, Vec::new()]);
     let refused = home.run("verify t -d one --against two --records --overlap");
     assert!(
         refused.code == Some(3) && refused.out.contains("so its records were not compared"),
