@@ -8,6 +8,7 @@ mod diagnosis;
 mod fast_path;
 mod field_paths;
 mod functions;
+mod input_kind;
 mod limits;
 mod lines;
 mod local_time;
@@ -34,6 +35,7 @@ use constants::Constants;
 pub use diagnosis::{Diagnosis, Explanation};
 use fast_path::{FastPath, Members, Program};
 pub use field_paths::FieldPath;
+use input_kind::InputKind;
 use jaq_core::data::HasLut;
 use jaq_core::{Ctx, DataT, Lut, Vars, unwrap_valr};
 use jaq_json::{Val, ValR};
@@ -41,7 +43,7 @@ use klamm_json::scan;
 use klamm_record::RecordRef;
 use limits::{Budget, on_large_stack, within_budget};
 pub use limits::{DEPTH_MAX, is_deeper};
-pub use lines::LineFormat;
+pub use lines::{LineFormat, UnseenLines};
 pub use local_time::system_zone;
 pub use mistakes::is_empty_pattern;
 pub use print::{Printed, tsv_cell};
@@ -223,6 +225,7 @@ pub struct Query {
     selection: Option<Arc<Self>>,
     /// The members that a [`LineFormat`] must have: those of a query that reads the value only by paths.
     required_names: Vec<String>,
+    needed_input: Option<InputKind>,
     /// See [`within_budget`].
     was_long: Arc<AtomicBool>,
     /// The variable that is the whole query.
@@ -307,6 +310,7 @@ impl Query {
             tests_assignment: mistakes::tests_assignment(&term),
             has_empty_search: mistakes::has_empty_search(&mut term),
             field_paths: field_paths::of(&term).into(),
+            needed_input: input_kind::needed_by(&term),
             aggregates: syntax::aggregates(&mut term),
             required_names: FastPath::of(&mut term, Within::Operators)
                 .map(FastPath::into_names)
@@ -330,6 +334,7 @@ impl Query {
             program,
             selection: condition.map(|condition| Self::of_term(text, condition)).transpose()?.map(Arc::new),
             required_names: Vec::new(),
+            needed_input: None,
             was_long: Arc::default(),
             only_variable,
             tests_assignment: false,
@@ -342,15 +347,33 @@ impl Query {
         })
     }
 
-    /// Like [`Self::compile`], for values that are `lines`. Fails if the query names a field that they never have.
+    /// Like [`Self::compile`], for values that are `lines`. Fails if the query names a field that they never have, or needs
+    /// another kind of input.
     pub fn compile_for(text: &str, lines: Option<&LineFormat>) -> Result<Self, String> {
         let query = Self { lines: lines.cloned(), ..Self::compile(text)? };
         if let Some(format) = lines
-            && let Some(lack) = query.lack_in(format)
+            && let Some(lack) =
+                query.lack_in(format).or_else(|| query.wrong_input_in(format).map(str::to_owned))
         {
             return Err(format!("'{format}' {lack}"));
         }
         Ok(query)
+    }
+
+    /// The end of a sentence about `format`, if the query cannot work on the kind of value that it makes of a line.
+    fn wrong_input_in(&self, format: &LineFormat) -> Option<&'static str> {
+        if matches!(format, LineFormat::Raw) {
+            let needs_members =
+                self.needed_input == Some(InputKind::Members) || !self.required_names.is_empty();
+            return needs_members.then_some(
+                "gives every query each line as a string, which has no fields; omit '-R' for JSON lines, or write a \
+                 field as '(try fromjson.FIELD catch null)'",
+            );
+        }
+        (self.needed_input == Some(InputKind::String)).then_some(
+            "gives every query the fields of each line, but this one needs a string; begin it with a field, as in \
+             '.FIELD | …', or use '-R' for the whole line",
+        )
     }
 
     /// The end of a sentence about `format`, if the query names a field that its lines never have.

@@ -5,6 +5,7 @@ mod logfmt;
 mod syslog;
 
 use std::fmt;
+use std::ops::Range;
 
 use klamm_json::{is_plain_number, scan, write_bytes};
 use regex::bytes::Regex;
@@ -28,6 +29,31 @@ pub enum LineFormat {
     Logfmt,
     /// Its named groups are the fields.
     Pattern(Regex),
+}
+
+/// The lines of a value that no field has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnseenLines {
+    /// The number of lines before the first of them.
+    pub lines_before: u64,
+    /// Without blank ones.
+    pub count: u64,
+}
+
+impl UnseenLines {
+    /// The lines of `value` that have no byte in `seen`, unless all are blank.
+    pub fn outside(value: &[u8], seen: Range<usize>) -> Option<Self> {
+        let mut unseen = None;
+        let mut end = 0;
+        for (lines_before, line) in (0..).zip(value.split_inclusive(|byte| *byte == b'\n')) {
+            let start = end;
+            end += line.len();
+            if (end <= seen.start || start >= seen.end) && !line.trim_ascii().is_empty() {
+                unseen.get_or_insert(Self { lines_before, count: 0 }).count += 1;
+            }
+        }
+        unseen
+    }
 }
 
 impl LineFormat {
@@ -72,6 +98,36 @@ impl LineFormat {
             crate::print::replace_invalid(out, start);
         }
         fits
+    }
+
+    /// What [`Self::write_json`] leaves out of a value of several lines that fits.
+    #[inline]
+    pub fn unseen_lines(&self, value: &[u8], context: TimeContext) -> Option<UnseenLines> {
+        if matches!(self, Self::Raw) {
+            return None;
+        }
+        let first_line = &value[..memchr::memchr(b'\n', value)?];
+        UnseenLines::outside(value, self.seen_part(value, first_line, context)?)
+    }
+
+    /// `None` if that is all of `value`, or if it does not fit.
+    fn seen_part(&self, value: &[u8], first_line: &[u8], context: TimeContext) -> Option<Range<usize>> {
+        if let Self::Pattern(pattern) = self
+            && let Some(found) = pattern.find(without_line_end(value))
+        {
+            // A final `\s*` also matches the indentation of the next line.
+            let length = found.as_bytes().trim_ascii_end().len().max(1);
+            return Some(found.start()..found.start() + length);
+        }
+        let json_of = |text| {
+            let mut json = Vec::new();
+            self.write_whole(text, context, None, &mut json).then_some(json)
+        };
+        let of_first_line = json_of(first_line)?;
+        // Of further lines, logfmt takes only what looks like a pair.
+        let has_all =
+            !matches!(self, Self::Logfmt) && json_of(value).is_some_and(|json| json != of_first_line);
+        (!has_all).then_some(0..first_line.len())
     }
 
     /// Like [`Self::write_json`], but keeps the bytes that are not UTF-8.
@@ -131,8 +187,7 @@ impl LineFormat {
     }
 
     fn write_members(&self, line: &[u8], context: TimeContext, object: &mut Object<'_>) -> bool {
-        let line = line.strip_suffix(b"\n").unwrap_or(line);
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = without_line_end(line);
         match self {
             Self::Raw | Self::Json => None,
             Self::Combined => combined::parse(line, object),
@@ -155,6 +210,12 @@ impl fmt::Display for LineFormat {
             Self::Pattern(_) => "--parse",
         })
     }
+}
+
+#[inline]
+fn without_line_end(line: &[u8]) -> &[u8] {
+    let line = line.strip_suffix(b"\n").unwrap_or(line);
+    line.strip_suffix(b"\r").unwrap_or(line)
 }
 
 fn parse_groups(line: &[u8], pattern: &Regex, object: &mut Object<'_>) -> Option<()> {
