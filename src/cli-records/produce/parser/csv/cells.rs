@@ -18,7 +18,11 @@ const DAYS_MAX: f64 = 2_932_896.0;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 pub(super) struct Column {
-    pub(super) name: String,
+    name: String,
+    /// What follows "column" in a message.
+    pub(super) title: String,
+    /// What stands for it in a suggested flag.
+    pub(super) name_in_flag: String,
     /// `"NAME":`
     label: Vec<u8>,
     pub(super) wanted: Option<Wanted>,
@@ -35,7 +39,14 @@ impl Column {
         let mut label = Vec::new();
         write_string(name, &mut label);
         label.push(b':');
-        Self { name: name.to_owned(), label, wanted, types, has_text: false, has_warned: false }
+        let [name, title, name_in_flag] = [name; 3].map(str::to_owned);
+        Self { name, title, name_in_flag, label, wanted, types, has_text: false, has_warned: false }
+    }
+
+    /// Makes messages call it by its `number`.
+    pub(super) fn conceal_name(&mut self, number: usize) {
+        self.title = number.to_string();
+        "NAME".clone_into(&mut self.name_in_flag);
     }
 }
 
@@ -138,7 +149,7 @@ pub(super) fn write_object(
         match (column.types, table.layout.types[index]) {
             (Some(types), _) => {
                 write_field(cell, types, table.options.has_decimal_commas, out).map_err(|why| {
-                    format!("{:?} in column {} {why}", table.options.excerpt(cell), column.name)
+                    format!("{:?} in column {} {why}", table.options.excerpt(cell), column.title)
                 })?;
             }
             (
@@ -189,7 +200,7 @@ fn write_untyped(
             *kind = ColumnType::AnyMixed;
             if let Some(left) = table.watches.mixed_columns.checked_sub(1) {
                 table.watches.mixed_columns = left;
-                warnings.push(mixed_warning(&column.name, &table.options.excerpt(cell)));
+                warnings.push(mixed_warning(&column.title, &table.options.excerpt(cell)));
             }
         }
         _ => {}
@@ -204,7 +215,7 @@ fn mixed_warning(column: &str, cell: &str) -> String {
     )
 }
 
-pub(super) fn mark_warning(Column { name, wanted, .. }: &Column) -> String {
+pub(super) fn mark_warning(Column { title, name_in_flag: name, wanted, .. }: &Column) -> String {
     let how = if *wanted == Some(Wanted::Number) {
         "is read with decimal points; '--decimal-comma' reads it with decimal commas".to_owned()
     } else {
@@ -213,7 +224,7 @@ pub(super) fn mark_warning(Column { name, wanted, .. }: &Column) -> String {
              decimal commas"
         )
     };
-    format!("in column {name}, a mark may separate thousands or a fraction, so it {how}")
+    format!("in column {title}, a mark may separate thousands or a fraction, so it {how}")
 }
 
 /// A cell that does not have a type which was given is an error. One that does not have a chosen type is text.
@@ -226,7 +237,7 @@ fn write_of_column(
 ) -> Result<(), String> {
     let (column, kind) = (&mut table.columns[index], &mut table.layout.types[index]);
     let is_given = matches!(column.wanted, Some(Wanted::Number | Wanted::Boolean));
-    let (name, trimmed) = (&column.name, cell.trim());
+    let (title, name, trimmed) = (&column.title, &column.name_in_flag, cell.trim());
     let mut warning = None;
     let json: Option<Cow<'_, str>> = match *kind {
         ColumnType::Text => {
@@ -235,7 +246,7 @@ fn write_of_column(
         }
         _ if trimmed.is_empty() => Some("null".into()),
         _ if is_given && types::is_missing(trimmed) => {
-            warning = Some(format!("{trimmed} in column {name} is sent as null"));
+            warning = Some(format!("{} in column {title} is sent as null", table.options.excerpt(trimmed)));
             Some("null".into())
         }
         ColumnType::Boolean => types::boolean(trimmed).map(Cow::from),
@@ -256,7 +267,7 @@ fn write_of_column(
         out.extend_from_slice(json.as_bytes());
     } else {
         let expected = if *kind == ColumnType::Boolean { "true or false" } else { "a number" };
-        let why = format!("{:?} in column {name} is not {expected}", table.options.excerpt(cell));
+        let why = format!("{:?} in column {title} is not {expected}", table.options.excerpt(cell));
         if is_given {
             return Err(format!("{why}; '--types {name}=text' takes any cell"));
         }

@@ -97,7 +97,7 @@ pub(super) fn find(
         return without_rows(bytes, start).map(Some);
     }
     let doubt = if search == Search::Continued { None } else { check_names(bytes, sample, index, options)? };
-    let mut header = header_at(bytes, start, sample, index, has_comments)?;
+    let mut header = header_at(bytes, start, sample, index, has_comments, options)?;
     header.warnings.extend(doubt);
     Ok(Some(header))
 }
@@ -138,7 +138,7 @@ fn check_names(
             "line {line} is no header, since {} looks like data, so no row was sent; {remedy}; if it is one, give \
              '--skip-lines {line} --names {}'",
             options.excerpt(cell),
-            if options.is_confidential { "a,b".to_owned() } else { suggested_names(row) }
+            suggested_names(row, options)
         )),
     }
 }
@@ -221,19 +221,25 @@ fn header_at(
     sample: &Sample,
     index: usize,
     has_comments: bool,
+    options: &CsvOptions,
 ) -> Result<Header, String> {
     let row = &sample.rows[index];
     check_encoding(&bytes[..row.end], start)?;
     let line = line_of(bytes, row);
-    let names = names_of(row).map_err(|why| {
+    let names = names_of(row).map_err(|column| {
+        let why = match row.cells[column].trim() {
+            "" => format!("has no name for column {}", column + 1),
+            _ if options.is_confidential => format!("repeats a name in column {}", column + 1),
+            name => format!("has the name {name:?} twice"),
+        };
         format!(
             "the header in line {line} {why}; '--skip-lines {line} --names {}' gives the columns other names; if that \
-             line is a title, '--skip-lines {line}' alone leaves it out",
-            suggested_names(row)
+             line is a title, '--skip-lines {line}' alone leaves it out; if it is data, '--names' alone sends it",
+            suggested_names(row, options)
         )
     })?;
     let is_spaced = names.len() > 1 && row.cells[1..names.len()].iter().all(|cell| cell.starts_with(' '));
-    let mut warnings = warnings(&names, line, index > 0 || has_comments);
+    let mut warnings = warnings(&names, line, index > 0 || has_comments, options);
     warnings.extend(sample.may_be_title(index).then(|| {
         format!(
             "line {line} is taken as the header, although the next row looks like one; if it is a title, \
@@ -316,8 +322,11 @@ fn choose(samples: &[Sample]) -> Result<(&Sample, usize), String> {
 }
 
 /// An argument of `--names` that differs from the header as little as it can.
-fn suggested_names(row: &Row) -> String {
+fn suggested_names(row: &Row, options: &CsvOptions) -> String {
     const NAMED_MAX: usize = 30;
+    if options.is_confidential {
+        return "a,b".to_owned();
+    }
     let mut names = Vec::<String>::new();
     for (number, cell) in (1..).zip(&row.cells[..row.width().min(NAMED_MAX)]) {
         let name = cell.trim().replace([',', '"', '\''], "");
@@ -335,7 +344,7 @@ fn suggested_names(row: &Row) -> String {
     }
 }
 
-fn warnings(names: &[String], line: u64, has_title: bool) -> Vec<String> {
+fn warnings(names: &[String], line: u64, has_title: bool, options: &CsvOptions) -> Vec<String> {
     let mut warnings = Vec::new();
     if has_title {
         warnings.push(format!("the header is in line {line}; the title above it is not sent"));
@@ -343,7 +352,7 @@ fn warnings(names: &[String], line: u64, has_title: bool) -> Vec<String> {
     if let [only] = names
         && let Some(other) = only.chars().find(|character| ",;\t|".contains(*character))
     {
-        let other = other.escape_default();
+        let (only, other) = (options.excerpt(only), other.escape_default());
         warnings.push(format!("there is only one column, {only:?}; --separator '{other}' splits it"));
     }
     warnings

@@ -40,7 +40,7 @@ pub(in crate::produce) struct CsvOptions {
     /// With these, an input has no header.
     pub(in crate::produce) names: Option<Vec<String>>,
     pub(in crate::produce) types: Types,
-    /// Whether no message may quote a cell.
+    /// Whether no message may quote a cell. That includes the header, which is data in a table that has none.
     pub(in crate::produce) is_confidential: bool,
 }
 
@@ -48,6 +48,13 @@ impl CsvOptions {
     /// What a message shows of `cell`.
     fn excerpt(&self, cell: &str) -> String {
         if self.is_confidential { "…".to_owned() } else { cut(cell, QUOTED_COLUMNS_MAX) }
+    }
+
+    /// A name that a flag has can be shown.
+    fn conceals_name(&self, name: &str) -> bool {
+        self.is_confidential
+            && self.names.is_none()
+            && self.types.named.iter().all(|(named, _)| named != name)
     }
 }
 
@@ -125,7 +132,12 @@ impl<'a> CsvParser<'a> {
         for (name, kind) in layout.names.iter().zip(&mut layout.types) {
             let wanted = options.types.of(name);
             *kind = kind.with(wanted);
-            columns.push(Column::new(name, wanted, self.schema.and_then(|schema| schema.field_types(name))));
+            let mut column =
+                Column::new(name, wanted, self.schema.and_then(|schema| schema.field_types(name)));
+            if column.types.is_none() && options.conceals_name(name) {
+                column.conceal_name(columns.len() + 1);
+            }
+            columns.push(column);
         }
         let decimal_commas = layout.separator != b',' && !options.has_decimal_commas;
         let watches =
@@ -141,10 +153,12 @@ impl<'a> CsvParser<'a> {
         let unknown =
             self.options.types.named.iter().find(|(name, _)| !names.is_empty() && !names.contains(name));
         if let Some((name, _)) = unknown {
-            return Err(format!(
-                "'--types' names the column {name:?}, but its columns are {}",
-                names.join(", ")
-            ));
+            let problem = if self.options.is_confidential {
+                "its header does not have it".to_owned()
+            } else {
+                format!("its columns are {}", names.join(", "))
+            };
+            return Err(format!("'--types' names the column {name:?}, but {problem}"));
         }
         self.table = Some(self.table_of(header.layout.clone()));
         Ok(Some(header))
@@ -253,13 +267,13 @@ impl Table<'_> {
         for ((kind, column), evidence) in columns.filter(|((kind, _), _)| **kind == ColumnType::Auto) {
             let doubt;
             (*kind, doubt) = evidence.choose(column.wanted, self.options.has_decimal_commas);
-            let name = &column.name;
+            let Column { title, name_in_flag, .. } = column;
             let warning = match doubt {
                 None => continue,
                 Some(Doubt::DecimalMark) => cells::mark_warning(column),
                 Some(Doubt::Word(cell)) => format!(
-                    "column {name} is sent as text because of the cell {:?}; with '--types auto,{name}=number', N/A and \
-                     its like are null, and a row with other text is left out",
+                    "column {title} is sent as text because of the cell {:?}; with '--types auto,{name_in_flag}=number', \
+                     N/A and its like are null, and a row with other text is left out",
                     self.options.excerpt(cell)
                 ),
             };

@@ -114,17 +114,15 @@ impl Sample {
     }
 }
 
-/// Only the first column may lack a name, as the index of pandas and R does.
-pub(super) fn names_of(row: &Row) -> Result<Vec<String>, String> {
+/// Only the first column may lack a name, as the index of pandas and R does. The error is the index of a column whose name is
+/// missing or repeated.
+pub(super) fn names_of(row: &Row) -> Result<Vec<String>, usize> {
     let names: Vec<String> =
         row.cells[..row.width()].iter().map(|cell| unescaped(cell.trim()).to_owned()).collect();
     let mut seen = BTreeSet::new();
     for (index, name) in names.iter().enumerate() {
-        if name.is_empty() && index > 0 {
-            return Err(format!("has no name for column {}", index + 1));
-        }
-        if !seen.insert(name) {
-            return Err(format!("has the name {name:?} twice"));
+        if (name.is_empty() && index > 0) || !seen.insert(name) {
+            return Err(index);
         }
     }
     Ok(names)
