@@ -99,7 +99,7 @@ impl Splitter {
         }
     }
 
-    /// Whether values are terminated by a newline.
+    /// Whether values are terminated by a newline, and need no decoding.
     pub fn reads_lines(&self) -> bool {
         match self {
             Self::Delimited(delimited) => delimited.byte == Some(b'\n'),
@@ -367,8 +367,12 @@ impl InputFormat {
     }
 
     fn ends_with_a_line(&self) -> bool {
-        let value =
-            |step: &Step| matches!(step, Step::Text { field: Field::Value, until: Until::Literal(_), .. });
+        let value = |step: &Step| {
+            matches!(
+                step,
+                Step::Text { field: Field::Value, form: Form::Text(TextForm::Raw), until: Until::Literal(_) }
+            )
+        };
         matches!(self.steps.as_slice(), [.., last, Step::Literal(end)] if value(last) && end == b"\n")
     }
 

@@ -20,7 +20,10 @@ impl Sender<'_> {
         record: &mut InputRecord<'_>,
         rewriting: Option<Rewriting<'_>>,
     ) -> Result<(), SendError> {
-        let ends_in_return = record.value.as_deref().is_some_and(|value| value.ends_with(b"\r"));
+        let has_return = |value: Option<&[u8]>| value.is_some_and(|value| value.ends_with(b"\r"));
+        // One that a program has decoded is no line ending of the input.
+        let ends_in_return = has_return(record.value.as_deref())
+            && rewriting.is_none_or(|rewriting| has_return(rewriting.line));
         self.warnings.returns += u64::from(self.warnings.counts_returns && ends_in_return);
         if !self.warnings.has_told_of_seconds
             && let Some(warning) = record.timestamp_ms.and_then(seconds_warning)
