@@ -175,7 +175,7 @@ pub struct Args {
 
     /// Send a jq program's results for each line. Each is one record: a string without its quotes, anything else as
     /// compact JSON. A line on which the program fails is reported by its number, and is neither sent nor shown. --key-field
-    /// reads the result, and --timestamp-field reads the result, or else the line
+    /// reads the result, and --timestamp-field reads the line, or else the result
     #[arg(long, value_name = "PROGRAM", allow_hyphen_values = true, help_heading = INPUT)]
     pub(super) jq: Option<String>,
 

@@ -1,7 +1,7 @@
 //! `--key-field` and `--timestamp-field`: takes a record's key and timestamp from its value.
 //!
-//! With `--jq`, that is the program's result, so that a key has nothing that the program has masked. Only a time may also come
-//! from the line.
+//! With `--jq`, that is the program's result, so that a key has nothing that the program has masked. A time comes from the
+//! line if that has one, because what a program unwraps may use the same name for something else.
 
 use std::borrow::Cow;
 
@@ -24,6 +24,7 @@ use crate::read::flags::compile_query;
 const QUOTED_CHARS_MAX: usize = 60;
 const YEAR_MS: i64 = 365 * 86_400_000;
 const PARSE_REMEDY: &str = "'--parse json' sends such lines anyway";
+const DEFAULT_TIME_REMEDY: &str = "--timestamp sets a default";
 const TIME_FORMS: &str = "expected ISO 8601, RFC 2822, or a number of seconds, milliseconds, microseconds or nanoseconds; \
     '.FIELD | strptime(\"%d.%m.%Y\") | strftime(\"%F %T\")' reads other forms";
 const YEAR_REMEDY: &str = "without strptime, times such as \"0517 15:04:22\", \"05-17 15:04:22\" and \"May 17 15:04:22\" need no year";
@@ -35,6 +36,8 @@ pub(in crate::produce) struct Fields {
     empty_is_null: bool,
     /// Whether `-R` or `--parse` is given.
     has_format: bool,
+    /// Whether `--jq` is given.
+    has_program: bool,
     /// Whether a line is sent whatever its fields have.
     keeps_lines: bool,
     /// The same for a time that the topic does not accept.
@@ -123,6 +126,9 @@ impl Field {
                 let (why, tip) = (format!("'{given}' failed: {why}"), lacks_year.then_some(YEAR_REMEDY));
                 Found::Failure(Lack { why, tip, cause: self.failure })
             }
+            Err(QueryError::Misfit) if rewriting.is_some() && self.json_query.is_some() => Found::Unusable(
+                misfit(format!("'{given}': the result of '--jq' does not fit '--parse'"), None),
+            ),
             Err(QueryError::Misfit) => {
                 Found::Unusable(misfit("the line does not fit '--parse'".to_owned(), None))
             }
@@ -160,6 +166,7 @@ impl Fields {
                 .transpose()?,
             empty_is_null: args.null,
             has_format: lines.is_some(),
+            has_program: args.jq.is_some(),
             keeps_lines,
             replaces_times: keeps_lines && timestamp.is_some() && !args.is_all_or_nothing(),
         })
@@ -336,7 +343,11 @@ impl Fields {
                 Ok(None)
             }
             Found::Nothing if has_default => Ok(None),
-            Found::Nothing => self.tolerate(self.missing(field, record, "--timestamp sets a default"), lines),
+            Found::Nothing if rewriting.is_some() && self.has_program => {
+                let why = format!("'{}' finds nothing in the line, nor in the result of '--jq'", field.given);
+                self.tolerate(misfit(why, (!self.keeps_lines).then_some(DEFAULT_TIME_REMEDY)), lines)
+            }
+            Found::Nothing => self.tolerate(self.missing(field, record, DEFAULT_TIME_REMEDY), lines),
             Found::Failure(lack) if has_default => {
                 lines.add(&lack, describe_default_time(record));
                 Ok(None)
@@ -353,15 +364,22 @@ impl Fields {
         rewriting: Option<Rewriting<'_>>,
         context: TimeContext,
     ) -> Result<Found<i64>, FieldError> {
-        let found = self.find_time_in(field, record.value.as_deref(), rewriting, context)?;
-        // What is wrong with the line's field is not said, because that would quote it.
-        if let Some(Rewriting { line, .. }) = rewriting
-            && !matches!(found, Found::Value(_))
-            && let of_line @ Found::Value(_) = self.find_time_in(field, line, None, context)?
-        {
+        let in_record = || self.find_time_in(field, record.value.as_deref(), rewriting, context);
+        let Some(Rewriting { line, .. }) = rewriting else { return in_record() };
+        let of_line = self.find_time_in(field, line, None, context)?;
+        // A small number is more likely a duration, or a count of days that the program has converted.
+        if matches!(of_line, Found::Value(YEAR_MS..)) {
             return Ok(of_line);
         }
-        Ok(found)
+        Ok(match (of_line, in_record()?) {
+            (_, of_result @ Found::Value(YEAR_MS..)) => of_result,
+            (found @ Found::Value(_), _) | (_, found @ Found::Value(_)) => found,
+            (_, of_result @ Found::Unusable(Lack { cause: Cause::UnreadableTime, .. })) => of_result,
+            (Found::Unusable(lack), _) => Found::Unusable(concealed(field, lack)),
+            (Found::Failure(lack), _) => Found::Failure(concealed(field, lack)),
+            (Found::Nothing, of_result @ Found::Failure(_)) => of_result,
+            (Found::Nothing, Found::Nothing | Found::Unusable(_)) => Found::Nothing,
+        })
     }
 
     #[inline]
@@ -477,6 +495,21 @@ fn parse_time(field: &Field, text: &str, context: TimeContext) -> Found<i64> {
         Some(time_ms @ 0..) => Found::Value(time_ms),
         _ => Found::Unusable(not_a_time(field, text)),
     }
+}
+
+/// What is wrong with the time of a line that a filter has rewritten, without quoting the line.
+fn concealed(field: &Field, lack: Lack) -> Lack {
+    let given = &field.given;
+    let why = match lack.cause {
+        Cause::UnreadableTime => {
+            format!("'{given}': the line's field, which is not shown, is not a time since 1970")
+        }
+        Cause::TimeFailure => {
+            format!("'{given}' failed, and jq's error is not shown, since it can quote the line")
+        }
+        Cause::Misfit | Cause::KeyFailure | Cause::RejectedTime => lack.why,
+    };
+    Lack { why, ..lack }
 }
 
 fn not_a_time(field: &Field, text: &str) -> Lack {
