@@ -129,6 +129,8 @@ pub(super) enum Place {
     Input,
     AfterLastRecord,
     NextLine,
+    /// So many lines after the next one.
+    LaterLine(u64),
 }
 
 /// The result of [`Parser::take`].

@@ -9,13 +9,16 @@ use std::ops::Range;
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::output::{Output, Severity, message_time};
 use klamm_cli_base::render::Selection;
-use klamm_query::{Input, LineFormat, Misorder, Origin, Outcome, Printed, Query, QueryError, Tested};
+use klamm_query::{
+    Input, LineFormat, Misorder, Origin, Outcome, Printed, Query, QueryError, Tested, UnseenLines,
+};
 use klamm_record::{HeaderRef, Headers, RecordRef};
 use klamm_types::{MessageLimit, Offset};
 
 use super::record::Fixed;
 use crate::produce::args::Args;
 use crate::produce::error::SendError;
+use crate::produce::parser::Place;
 use crate::read::flags::{FilterFlags, compile_query};
 
 /// Each thread has its own clone.
@@ -25,8 +28,9 @@ pub(in crate::produce) struct LineFilter {
     program: Option<Query>,
     topic: Option<String>,
     fixed: Fixed,
-    /// `--parse json`.
-    expects_other_lines: bool,
+    lines: Option<LineFormat>,
+    /// Whether the lines of a value are counted as lines of the input.
+    joins_lines: bool,
     empty_is_null: bool,
 }
 
@@ -41,6 +45,14 @@ pub(in crate::produce) struct Block<'a> {
 pub(in crate::produce) struct Decision {
     pub(in crate::produce) fate: Fate,
     pub(in crate::produce) doubt: Option<Doubt>,
+    /// Lines of the record that are not sent because the program has not seen them, and so cannot have masked them.
+    pub(in crate::produce) unseen: Option<UnseenLines>,
+}
+
+impl Decision {
+    fn of(fate: Fate) -> Self {
+        Self { fate, doubt: None, unseen: None }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -131,13 +143,19 @@ impl LineFilter {
             program: args.jq.as_ref().map(|text| compile_query("--jq", text, lines.as_ref())).transpose()?,
             topic: topic.map(str::to_owned),
             fixed: fixed.clone(),
-            expects_other_lines: matches!(lines, Some(LineFormat::Json)),
+            lines,
+            joins_lines: args.record_start.is_some() && args.delimiter.ends_with("\\n"),
             empty_is_null: args.null,
         }))
     }
 
     pub(super) fn has_program(&self) -> bool {
         self.program.is_some()
+    }
+
+    /// `--parse json`, under which a line that is not JSON is no part of the JSON line before it.
+    fn expects_other_lines(&self) -> bool {
+        matches!(self.lines, Some(LineFormat::Json))
     }
 
     /// Warns if a condition has selected nothing, and does not fit the lines.
@@ -154,14 +172,57 @@ impl LineFilter {
     ) -> Decision {
         let headers = self.fixed.headers_of(line, block.file_name);
         let input = self.input(line, &headers, block.now_ms);
-        let selected = self.select(&input, &mut results.headers);
+        let record = &record_of_input(&input, &mut results.headers);
+        if !self.selection.matches_filters(input.topic, record) {
+            return Decision::of(Fate::Dropped);
+        }
         // A tombstone has nothing to rewrite, and a topic without it would keep what it deletes.
-        let (Fate::Kept, Some(program), Some(value)) = (&selected.fate, &self.program, input.value) else {
-            return selected;
+        let Some(value) = input.value else { return Decision::of(Fate::Kept) };
+        let tested = Tested { topic: input.topic, partition: input.partition, record, origin: input.origin };
+        let selected = self.select(&tested, value);
+        match (&selected.fate, &self.program) {
+            (Fate::Kept, Some(program)) => {
+                let rewritten = self.rewrite(program, &input, value, results);
+                Decision { doubt: rewritten.doubt.or(selected.doubt), ..rewritten }
+            }
+            (Fate::Dropped, program) if let Some(start) = self.start_of_kept_rest(&tested, value) => {
+                if program.is_some() {
+                    return Decision { unseen: UnseenLines::outside(value, 0..start), ..selected };
+                }
+                let index = results.places.len();
+                results.push(Printed::String(&value[start..]));
+                Decision { fate: Fate::Rewritten(index..index + 1), ..selected }
+            }
+            _ => selected,
+        }
+    }
+
+    /// Where the lines begin that the conditions keep although they have rejected the first line of `value`, such as a panic.
+    #[inline]
+    fn start_of_kept_rest(&self, tested: &Tested<'_>, value: &[u8]) -> Option<usize> {
+        let format = self.lines.as_ref().filter(|_| self.expects_other_lines())?;
+        format.unseen_lines(value, tested.record.timestamp_ms.into())?;
+        let is_kept = |line: &[u8]| {
+            let record = &RecordRef { value: Some(line), ..*tested.record };
+            !line.trim_ascii().is_empty()
+                && matches!(self.select(&Tested { record, ..*tested }, line).fate, Fate::Kept)
         };
+        let mut start = memchr::memchr(b'\n', value)? + 1;
+        for line in value[start..].split_inclusive(|byte| *byte == b'\n') {
+            if is_kept(line) {
+                return Some(start);
+            }
+            start += line.len();
+        }
+        None
+    }
+
+    /// `value` is that of `input`.
+    #[inline]
+    fn rewrite(&self, program: &Query, input: &Input<'_>, value: &[u8], results: &mut Results) -> Decision {
         let first = results.places.len();
-        let failed = |error| Decision { fate: Fate::Failed(Failure { flag: Flag::Jq, error }), doubt: None };
-        let misorder = match program.each(&input, |result| results.push(result)) {
+        let failed = |error| Decision::of(Fate::Failed(Failure { flag: Flag::Jq, error }));
+        let misorder = match program.each(input, |result| results.push(result)) {
             Ok(Ok(misorder)) => misorder,
             // jq passes over a blank line too.
             Err(QueryError::NotJson | QueryError::Misfit) if value.trim_ascii().is_empty() => None,
@@ -169,9 +230,13 @@ impl LineFilter {
             Err(error) => return failed(Some(error)),
         };
         let printed = first..results.places.len();
+        // A record of text is dropped with its stack trace.
+        let misses_lines = program.reads_value() && (!printed.is_empty() || self.expects_other_lines());
+        let format = self.lines.as_ref().filter(|_| misses_lines);
         Decision {
             fate: if printed.is_empty() { Fate::Dropped } else { Fate::Rewritten(printed) },
-            doubt: misorder.map(|misorder| Doubt::Misordered(Flag::Jq, misorder)).or(selected.doubt),
+            doubt: misorder.map(|misorder| Doubt::Misordered(Flag::Jq, misorder)),
+            unseen: format.and_then(|format| format.unseen_lines(value, input.timestamp_ms.into())),
         }
     }
 
@@ -199,32 +264,24 @@ impl LineFilter {
         }
     }
 
+    /// Applies the conditions. `value` is that of `tested`.
     #[inline]
-    fn select(&self, input: &Input<'_>, header_bytes: &mut Vec<u8>) -> Decision {
-        let Input { topic, partition, timestamp_ms, key, value, origin, .. } = *input;
-        let headers = Headers::encode(input.headers, header_bytes);
-        let offset = Offset(input.offset);
-        let record = &RecordRef { offset, timestamp_ms, sequence: -1, key, value, headers, body_size: 0 };
-        let certain = |fate| Decision { fate, doubt: None };
-        if !self.selection.matches_filters(topic, record) {
-            return certain(Fate::Dropped);
-        }
-        let Some(value) = value else { return certain(Fate::Kept) };
-        let failed = |error| certain(Fate::Failed(Failure { flag: Flag::Where, error }));
-        match self.selection.conditions.test(&Tested { topic, partition, record, origin }) {
+    fn select(&self, tested: &Tested<'_>, value: &[u8]) -> Decision {
+        let failed = |error| Decision::of(Fate::Failed(Failure { flag: Flag::Where, error }));
+        match self.selection.conditions.test(tested) {
             Ok(verdict) => {
                 let doubt = verdict.misorder.map(|misorder| Doubt::Misordered(Flag::Where, misorder));
                 match verdict.outcome {
-                    Outcome::Selected => Decision { fate: Fate::Kept, doubt },
-                    Outcome::Rejected => Decision { fate: Fate::Dropped, doubt },
+                    Outcome::Selected => Decision { doubt, ..Decision::of(Fate::Kept) },
+                    Outcome::Rejected => Decision { doubt, ..Decision::of(Fate::Dropped) },
                     Outcome::Failed => failed(None),
                 }
             }
             Err(error @ (QueryError::NotJson | QueryError::Misfit)) => {
-                if self.expects_other_lines || value.trim_ascii().is_empty() {
-                    return certain(Fate::Kept);
+                if self.expects_other_lines() || value.trim_ascii().is_empty() {
+                    return Decision::of(Fate::Kept);
                 }
-                Decision { fate: Fate::Kept, doubt: Some(Doubt::Unjudged(error)) }
+                Decision { doubt: Some(Doubt::Unjudged(error)), ..Decision::of(Fate::Kept) }
             }
             Err(error) => failed(Some(error)),
         }
@@ -250,6 +307,13 @@ impl LineFilter {
         };
         (record, Rewriting { is_string, line: line.value.as_deref() })
     }
+}
+
+#[inline]
+fn record_of_input<'a>(input: &Input<'a>, header_bytes: &'a mut Vec<u8>) -> RecordRef<'a> {
+    let Input { timestamp_ms, key, value, .. } = *input;
+    let headers = Headers::encode(input.headers, header_bytes);
+    RecordRef { offset: Offset(input.offset), timestamp_ms, sequence: -1, key, value, headers, body_size: 0 }
 }
 
 impl Flag {
@@ -284,7 +348,7 @@ impl Remarks {
         place: impl FnOnce() -> String,
     ) -> Result<String, SendError> {
         let flag = failure.flag.name();
-        let mut why = match failure.error {
+        let why = match failure.error {
             Some(error) if failure.is_of_query() => {
                 return Err(anyhow::anyhow!("{}: '{flag}': {error}", place()).into());
             }
@@ -301,11 +365,41 @@ impl Remarks {
             (_, Some(QueryError::TooDeep)) => return Ok(why),
             (_, Some(_)) => "with '-R', the program gets each line as a string",
         };
+        Ok(self.with_tip(why, tip))
+    }
+
+    /// Where lines of the next record are that are not sent, and why.
+    pub(in crate::produce) fn of_unseen(
+        &mut self,
+        filter: &LineFilter,
+        unseen: UnseenLines,
+    ) -> (Place, String) {
+        let why = match unseen.count {
+            1 => "'--jq' does not get a line of this record through '--parse', so that line is not sent"
+                .to_owned(),
+            count => {
+                format!(
+                    "'--jq' does not get {count} lines of this record through '--parse', so they are not sent"
+                )
+            }
+        };
+        let tip = match filter.lines {
+            Some(LineFormat::Pattern(_)) => {
+                "a pattern that ends in '(?s)(?<rest>.*)' gives them to the program, and one that ends in '(?s).*' \
+                 drops them silently"
+            }
+            _ => "with '-R' in place of '--parse', the program gets all lines of a record as one string",
+        };
+        let place = if filter.joins_lines { Place::LaterLine(unseen.lines_before) } else { Place::NextLine };
+        (place, self.with_tip(why, tip))
+    }
+
+    fn with_tip(&mut self, mut why: String, tip: &'static str) -> String {
         if !self.given_tips.contains(&tip) {
             self.given_tips.push(tip);
             why.extend(["; ", tip]);
         }
-        Ok(why)
+        why
     }
 
     /// The message for a line, if one is due.

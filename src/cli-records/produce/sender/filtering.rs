@@ -113,7 +113,7 @@ impl Sender<'_> {
     fn carry_out(
         &mut self,
         filter: &LineFilter,
-        Decision { fate, doubt }: &Decision,
+        Decision { fate, doubt, unseen }: &Decision,
         results: &Results,
         line: &mut InputRecord<'_>,
         text: &[u8],
@@ -122,6 +122,10 @@ impl Sender<'_> {
             Some((Severity::Warning, message)) => self.warn(Place::NextLine, &message),
             Some((_, message)) => self.misread(Place::NextLine, &message),
             None => {}
+        }
+        if let Some(unseen) = unseen {
+            let (place, why) = self.filtering.remarks.of_unseen(filter, *unseen);
+            self.reporter.reject_part(place, &why, self.output);
         }
         match fate {
             Fate::Dropped => {

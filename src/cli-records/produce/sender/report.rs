@@ -211,6 +211,12 @@ impl Reporter {
         self.reject(why, output);
     }
 
+    /// Reports that a part of the next record is not sent.
+    pub(super) fn reject_part(&mut self, place: Place, why: &str, output: &mut Output) {
+        self.has_misread = true;
+        self.report_error(&format!("{}: {why}", self.name(place)), output);
+    }
+
     /// Counts a batch that has failed and will be sent again.
     pub(super) fn add_repeated(&mut self, delivery: &Delivery) {
         self.delivered += delivery.tags.len() as u64;
@@ -461,6 +467,7 @@ impl Reporter {
             (Place::Input, _) | (Place::AfterLastRecord, 0) => name.clone(),
             (Place::AfterLastRecord, number) => format!("{name}, after {} {number}", self.unit),
             (Place::NextLine, number) => format!("{name}:{}", number + 1),
+            (Place::LaterLine(lines), number) => format!("{name}:{}", number + 1 + lines),
         }
     }
 

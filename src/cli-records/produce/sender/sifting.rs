@@ -120,7 +120,7 @@ impl Sieve {
             return None;
         }
         match self.filter.decide(&record_of_line(line), block, results) {
-            Decision { fate: Fate::Dropped, doubt: None } => None,
+            Decision { fate: Fate::Dropped, doubt: None, unseen: None } => None,
             decision => Some(decision),
         }
     }

@@ -121,6 +121,11 @@ impl Counter<'_> {
         if let Some((severity, message)) = decision.doubt.and_then(|doubt| self.remarks.of_doubt(doubt)) {
             self.report(severity, Place::NextLine, &message);
         }
+        if let Some(unseen) = decision.unseen {
+            let (place, why) = self.remarks.of_unseen(filter, unseen);
+            self.name_bad_line(place, &why);
+            self.file.bad_lines += unseen.count;
+        }
         match decision.fate {
             Fate::Dropped => {
                 self.options.fields.note_dropped(line, self.now_ms, &self.rules, &mut self.lines);
@@ -177,8 +182,18 @@ impl Counter<'_> {
         Ok(())
     }
 
+    fn name_bad_line(&self, place: Place, why: &str) {
+        if self.file.bad_lines < NAMED_LINES_MAX {
+            self.report(Severity::Warning, place, why);
+        }
+    }
+
     fn report(&self, severity: Severity, place: Place, message: &str) {
-        let line = if place == Place::NextLine { format!(":{}", self.file.line + 1) } else { String::new() };
+        let line = match place {
+            Place::NextLine => format!(":{}", self.file.line + 1),
+            Place::LaterLine(lines) => format!(":{}", self.file.line + 1 + lines),
+            Place::Input | Place::AfterLastRecord => String::new(),
+        };
         report_directly(severity, format_args!("{}{line}: {message}", self.file.name));
     }
 }
@@ -216,9 +231,7 @@ impl Receiver for Counter<'_> {
         if is_blank {
             self.file.blank_lines += 1;
         } else {
-            if self.file.bad_lines < NAMED_LINES_MAX {
-                self.warn(Place::NextLine, &why);
-            }
+            self.name_bad_line(Place::NextLine, &why);
             self.file.bad_lines += 1 + std::mem::take(&mut self.file.blank_lines);
         }
         self.skip(1);

@@ -76,11 +76,126 @@ fn no_message_of_a_parser_quotes_what_a_program_may_mask() {
     let dir = LogDir::new();
     let table = "id,pin\n1,2\n2,hunter2\n";
     let said = dir.filter(&words("t --csv --tee --jq del(.pin)"), table, 0);
-    assert!(said.contains("stdin:3: column pin has both"), "{said}");
+    assert!(said.contains("stdin:3: column 2 has both"), "{said}");
     assert!(dir.filter(&words("t --csv --types pin=number --jq .id"), table, 1).contains("stdin:3: "));
     dir.filter(&words("t --json --jq ."), "{\"value\":\"3\"}\n{\"partition\":\"hunter2\"}\n", 1);
     dir.filter(&["t", "-f", "pin: %v\\n", "--jq", "."], "pin: 4\nhunter2\n", 1);
     assert_eq!(dir.consume("t", "%s "), "{\"id\":1} {\"id\":2} 1 3 4 ");
+}
+
+#[test]
+fn no_message_quotes_a_row_that_is_taken_for_the_header() {
+    let dir = LogDir::new();
+    for (flags, table, code, expected) in [
+        ("", "anna,hunter2,hunter2\n", 1, "repeats a name in column 3"),
+        ("", "anna,,hunter2\n", 1, "no name for column 2"),
+        ("--types pin=number", "anna,hunter2\n", 1, "does not have it"),
+        ("--separator ;", "anna,hunter2\n", 0, "only one column"),
+        ("--types auto", "anna,hunter2\nbo,1\ncy,2\ndi,x\n", 0, "column 2 is sent as text"),
+        ("--types number", "hunter2\nx\n1.200\n", 1, "'--types NAME=text'"),
+    ] {
+        let said = dir.filter(&words(&format!("t --csv --jq length {flags}")), table, code);
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn lines_of_a_record_that_the_program_does_not_get_are_reported() {
+    let dir = LogDir::new();
+    let json = "{\"n\":1}\n\n{\"n\":2}\npanic: hunter2\n\tmain.go\n";
+    let text = "I one\n\nE two\nhunter2\n\tMain.java\n";
+    for (flags, input, stored) in [
+        ("--parse json --jq .n", json, "12"),
+        ("--parse json --jq select(.n<2).n", json, "1"),
+        ("--parse json --where .n<2 --jq .n", json, "1"),
+        (r"--parse ^(?<level>\w)\x20.*\s*$ --jq .level", text, "IE"),
+        (r"--parse (?<level>[IE]) --jq .level", text, "IE"),
+        ("--parse logfmt --jq .E", "E=1\n\nE=2\nat hunter2\nat x=y\n", "12"),
+    ] {
+        let dir = LogDir::new();
+        let said = dir.filter(&words(&format!("t --record-start ^[{{IE] {flags}")), input, 1);
+        assert!(said.contains("stdin:4: '--jq' does not get 2 lines") && said.lines().count() == 1, "{said}");
+        assert_eq!(dir.consume("t", "%s"), stored, "{flags}");
+    }
+    for (flags, input) in [
+        (r"--parse (?<level>[IE])(?s)(?<rest>.*) --jq .rest|length", text),
+        (r"--parse (?<level>[IE])(?s).* --jq .level", text),
+        (r#"--parse (?<level>[IE]) --jq .level|select(.=="I")"#, text),
+        (r#"--parse (?<level>[IE]) --where .level=="X" --where $size>99"#, text),
+        ("--parse json --where $size<9", json),
+    ] {
+        dir.filter(&words(&format!("t --record-start ^[{{IE] {flags}")), input, 0);
+    }
+    assert_eq!(dir.consume("t", "%s|"), "4|23|I|E|I|{\"n\":1}\n|");
+}
+
+#[test]
+fn a_panic_outlives_the_json_line_that_it_is_joined_to() {
+    let dir = LogDir::new();
+    let input = "{\"t\":1767259801}\npanic: two\n\tmain.go\n{\"t\":1767259802}\n\n";
+    let flags = words(r"t --record-start ^\{ --parse json --where .keep --timestamp-field .t");
+    dir.filter(&flags, input, 0);
+    assert_eq!(dir.consume("t", "%T %s|"), "1767259801000 panic: two\n\tmain.go|");
+}
+
+#[test]
+fn a_query_that_cannot_work_on_any_line_is_refused() {
+    let dir = LogDir::new();
+    for (flags, remedy) in [
+        ("-R --where .level!=1 --jq .", "fromjson.FIELD"),
+        ("-R --where .level?", "fromjson.FIELD"),
+        ("-R --jq del(.pin)", "fromjson.FIELD"),
+        ("--parse json --jq gsub(\"a\";\"b\")", "use '-R'"),
+    ] {
+        for command in ["produce t", "consume t -e"] {
+            assert!(
+                dir.klamm(&words(&format!("{command} {flags}")), b"").failed(2).contains(remedy),
+                "{flags}"
+            );
+        }
+    }
+    let flags = ["t", "-R", "--where", "(try fromjson.level catch null) != 1", "--jq", ".[:5]"];
+    dir.filter(&flags, "{\"level\":1}\n{\"level\":2}\npanic: nil\n", 0);
+    assert_eq!(dir.consume("t", "%s|"), "{\"lev|panic|");
+}
+
+#[test]
+fn a_decoded_return_is_no_windows_line_ending() {
+    let dir = LogDir::new();
+    assert_eq!(dir.filter(&["t", "-f", "%v{hex}\\n"], "610d\n", 0), "");
+    assert_eq!(dir.filter(&words("t --jq .log"), "{\"log\":\"a\\r\"}\n", 0), "");
+    assert!(dir.filter(&words("t -R --jq ."), "a\r\n", 0).contains("Windows line endings"));
+    assert_eq!(dir.consume("t", "%s"), "a\r".repeat(3));
+}
+
+#[test]
+fn a_time_comes_from_the_line_unless_only_the_result_has_one() {
+    let dir = LogDir::new();
+    let input = r#"{"log":"{\"time\":35}\n","time":"2026-01-03T00:00:00Z"}
+{"log":"{\"time\":1500000000}\n","time":1767398401}
+{"log":"{\"time\":1767398402}\n","time":35}
+{"log":"{\"time\":1767398403}\n","time":"3.1."}
+{"log":"{\"time\":1767398404}\n"}
+"#;
+    dir.filter(&words("t --timestamp-field .time --jq .log"), input, 0);
+    assert_eq!(dir.consume("t", "%T "), String::from_iter((0..5).map(|it| format!("176739840{it}000 "))));
+}
+
+#[test]
+fn what_is_wrong_with_a_field_is_said_without_its_line() {
+    let dir = LogDir::new();
+    let (json, text) = ("{\"t\":\"hunter2\"}\n", "2026-01-01 hunter2\n");
+    let pattern = r"--parse (?<d>\S+)\s(?<t>\S+) --jq .d";
+    for (flags, input, code, expected) in [
+        ("--jq del(.t) --timestamp-field .t", json, 1, "is not a time"),
+        ("--jq del(.t) --timestamp-field .t|tonumber", json, 1, "failed"),
+        ("--jq \"text\" --timestamp-field .u", json, 1, "finds nothing in the line, nor in the result"),
+        (&format!("{pattern} --timestamp-field .t"), text, 0, "is not a time"),
+        (&format!("{pattern} --key-field .t"), text, 0, "the result of '--jq' does not fit"),
+    ] {
+        let said = dir.filter(&words(&format!("t {flags}")), input, code);
+        assert!(said.contains(expected), "{said}");
+    }
 }
 
 #[test]
