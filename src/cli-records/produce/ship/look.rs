@@ -12,6 +12,7 @@ use super::compressing::Compressions;
 use super::content::{FileError, Found};
 use super::evidence::Basis;
 use super::family_look::{Entry, FamilyLook};
+use super::first_run::{DOUBT_WARNING, NEW_HOST_HINT, Run, Skipped};
 use super::held::HeldFiles;
 use super::listing::{self, Listed, Listing, unlisted_files};
 use super::matching::{Candidate, Draft, Matcher};
@@ -28,7 +29,6 @@ const MISSING_KEPT_MAX: usize = 8;
 /// A pattern for the folder of such files may be added much later.
 const ARCHIVED_KEPT_MS: i64 = 400 * 24 * 3_600_000;
 const ARCHIVED_KEPT_MAX: usize = 400;
-const NEW_HOST_HINT: &str = "; if only the host name is new, give every run '--shipper NAME'";
 
 #[derive(Default)]
 pub(super) struct Look {
@@ -59,6 +59,7 @@ struct Looking<'a> {
     has_new_archive: bool,
     /// In a first run with `--offset end`, what ends a record.
     skips_to_last: Option<&'a [u8]>,
+    skipped: Skipped,
     look: Look,
 }
 
@@ -76,6 +77,7 @@ pub(super) fn take(
     for (shipper, root, position) in stored.foreign_positions().filter(|(.., it)| it.has_sent()) {
         foreign.entry(root.file_name().unwrap_or_default()).or_default().push((shipper, position));
     }
+    let run = run_of(shipping, stored, &listing, &drafts);
     let mut looking = Looking {
         shipping,
         stored,
@@ -87,17 +89,15 @@ pub(super) fn take(
         foreign,
         compressions: Compressions::find(&drafts, shipping.follows, now_ms),
         has_new_archive: drafts.iter().any(Draft::is_new_archive),
-        skips_to_last: skips_to_last(shipping, stored, &drafts),
+        skips_to_last: shipping.skips_to_last.as_deref().filter(|_| run == Some(Run::First)),
+        skipped: Skipped::default(),
         look: Look::default(),
     };
     let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
     looking.look.is_complete = errors.is_empty();
     looking.look.notices.extend(errors.into_iter().cloned().map(Notice::Failure));
-    if looking.skips_to_last.is_some()
-        && shipping.patterns.iter().any(|it| stored.has_foreign_pattern(&it.absolute))
-    {
-        looking
-            .warn(format!("this first run leaves out the lines that the files have already{NEW_HOST_HINT}"));
+    if run == Some(Run::InDoubt) {
+        looking.warn(DOUBT_WARNING.to_owned());
     }
     let has_changed = |draft: &Draft<'_>| {
         let is_in_place = |it: &Candidate| matches!(it.position, Some((_, Basis::Inode)));
@@ -110,6 +110,7 @@ pub(super) fn take(
             return Ok(None);
         }
     }
+    looking.look.notices.extend(looking.skipped.warning(shipping, stored).map(Notice::Warning));
     looking.add_siblings(&listing, &mut unlisted);
     looking.add_archives(&listing);
     for family in &mut looking.look.families {
@@ -124,12 +125,13 @@ pub(super) fn take(
     Ok(is_settled.then_some(looking.look))
 }
 
-/// A shipper whose host has a new name continues the files of the old one, and so is not in its first run.
-fn skips_to_last<'a>(shipping: &'a Shipping, stored: &Stored, drafts: &[Draft<'_>]) -> Option<&'a [u8]> {
-    let terminator = shipping.skips_to_last.as_deref()?;
+/// What kind of run this is for `--offset end`, if that is given.
+fn run_of(shipping: &Shipping, stored: &Stored, listing: &Listing, drafts: &[Draft<'_>]) -> Option<Run> {
+    shipping.skips_to_last.as_ref()?;
+    // A shipper whose host has a new name continues the files of the old one.
     let mut candidates = drafts.iter().flat_map(|draft| &draft.candidates);
     let takes_over = candidates.any(|it| matches!(it.position, Some((_, Basis::InodeOfOtherShipper))));
-    (shipping.is_first_run(stored) && !takes_over).then_some(terminator)
+    Some(if takes_over { Run::Later } else { Run::of(shipping, stored, listing) })
 }
 
 impl FamilyLook {
@@ -267,7 +269,7 @@ impl<'a> Looking<'a> {
             }
             positions.push(position);
         }
-        // With `--offset end`, that is what the user has asked for.
+        // With `--offset end`, they count among what is skipped.
         if let (Some(newest), None) = (left_out.last(), self.skips_to_last) {
             self.warn_of_left_out(draft.root, left_out.len(), newest);
         }
@@ -357,7 +359,12 @@ impl<'a> Looking<'a> {
         if let (Some(terminator), Decision::Send | Decision::SendEqual(_)) = (self.skips_to_last, &decision)
             && surroundings.is_first_run
         {
-            return file.after_last(terminator).map(Some);
+            let position = file.after_last(terminator)?;
+            // The length of a file that cannot be decompressed is not known.
+            if position.sent_bytes > 0 || (position.is_read && !position.is_empty()) {
+                self.skipped.add(&file.path, position.sent_bytes);
+            }
+            return Ok(Some(position));
         }
         match decision {
             Decision::Wait(warning) => {
@@ -373,7 +380,11 @@ impl<'a> Looking<'a> {
                 Ok(Some(Position { is_copy: true, ..file.end()? }))
             }
             Decision::LeaveOut => {
-                file.end().map(|end| Some(Position { skipped_bytes: Some(end.sent_bytes), ..end }))
+                let end = file.end()?;
+                if self.skips_to_last.is_some() {
+                    self.skipped.add(&file.path, end.sent_bytes);
+                }
+                Ok(Some(Position { skipped_bytes: Some(end.sent_bytes), ..end }))
             }
             Decision::SendEqual(original) => {
                 let start = file.start()?;

@@ -13,6 +13,7 @@ mod dry_run;
 mod ending;
 mod evidence;
 mod family_look;
+mod first_run;
 mod gaps;
 mod held;
 mod line_times;
@@ -139,15 +140,6 @@ impl Shipping {
         } else {
             name_of(path)
         }
-    }
-
-    /// Whether none of its arguments has had a run.
-    fn is_first_run(&self, stored: &Stored) -> bool {
-        // A run that could not list every directory has stored positions, but not its arguments.
-        let has_run = |Pattern { absolute, .. }: &Pattern| {
-            stored.has_pattern(absolute) || stored.families.values().any(|it| it.patterns.contains(absolute))
-        };
-        !self.patterns.iter().any(has_run)
     }
 
     /// Before its first run, an argument that names no file is probably a mistake.

@@ -151,6 +151,13 @@ impl Stored {
         self.others.contains_key(&Subject::Pattern(pattern.to_owned()))
     }
 
+    /// The arguments that have had a run.
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &String> {
+        self.others
+            .keys()
+            .filter_map(|subject| if let Subject::Pattern(it) = subject { Some(it) } else { None })
+    }
+
     /// Whether another shipper has files by `pattern`.
     pub(super) fn has_foreign_pattern(&self, pattern: &str) -> bool {
         self.foreign.values().any(|family| family.patterns.contains(pattern))

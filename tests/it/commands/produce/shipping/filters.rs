@@ -75,15 +75,41 @@ fn only_the_first_run_begins_at_the_end() {
     site.shell("seq 3 > a.log.1; seq 4 6 | gzip > a.log.2.gz; printf '7\\n8\\nunfini' > a.log; : > b.log");
     let preview = site.run(&format!("produce t --resume {flags} --dry-run")).succeeded();
     assert!(preview.contains("its first 4 bytes"), "{preview}");
-    assert_eq!(site.ship_after(":", flags, 0), "");
+    let said = site.ship_after(":", flags, 0);
+    assert!(said.contains("skips 16 bytes in 3 files (") && said.lines().count() == 1, "{said}");
     assert_eq!(site.shipped(), "");
     let said = site.ship_after("printf 'shed\\nbad\\n' >> a.log", flags, 1);
     assert!(said.contains("a.log:4: "), "{said}");
     assert_eq!(site.ship_after("echo new > c.log", flags, 0), "");
     // A further argument is no first run.
     assert_eq!(site.ship_after("echo named > d.txt", &format!("d.txt {flags}"), 0), "");
-    assert_eq!(site.ship_after("echo late >> b.log", &format!("{flags} --start-over"), 0), "");
+    assert!(site.ship_after("echo late >> b.log", &format!("{flags} --start-over"), 0).contains("skips"));
     assert_eq!(site.shipped(), "unfinished\nnew\nnamed\n");
+}
+
+#[test]
+fn new_names_make_no_first_run() {
+    let site = Site::new();
+    let said = site.ship_after("mkdir l m n; echo 1 > l/1.log", "l/1.log -o end", 0);
+    assert!(said.contains("skips 2 bytes in 1 file (l/1.log)"), "{said}");
+    assert_eq!(site.ship_after("rm l/1.log; echo 2 > l/2.log", "l/2.log -o end", 0), "");
+    site.ship_after("echo 3 > l/3.log", "l/3.log -o end --shipper named", 0);
+    assert!(site.ship_after("echo 4 > m/4.log", "m/4.log -o end", 0).contains("skips nothing"));
+    assert_eq!(site.ship_after(":", "m/4.log -o end", 0), "");
+    site.ship_after("echo 5 > n/5.log", "n/5.log -o end --shipper other", 0);
+    assert_eq!(site.shipped(), "2\n3\n4\n");
+}
+
+#[test]
+fn a_preview_counts_the_lines_that_the_program_does_not_get() {
+    let site = Site::new();
+    site.append("app.log", "{\"n\":1}\npanic: hunter2\n");
+    let flags = r"app.log --flush=0 --record-start ^\{ --parse json --jq .n";
+    let preview = site.run(&format!("produce t --resume {flags} --dry-run --json"));
+    assert!(preview.out.contains(r#""bad_lines":1"#) && preview.err.contains("app.log:2: "), "{preview:?}");
+    assert!(site.ship_after(":", flags, 1).contains("app.log:2: "));
+    assert_eq!(site.ship_after(":", flags, 0), "");
+    assert_eq!(site.shipped(), "1\n");
 }
 
 #[test]
