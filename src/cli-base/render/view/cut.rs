@@ -1,10 +1,27 @@
 //! Measures and cuts escaped text. The only escape sequences in it are those of styles.
 
+use std::ops::Range;
+
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::format::highlight::RESET;
 
 const ESCAPE: u8 = 0x1b;
+const ELLIPSIS: &[u8] = "…".as_bytes();
+
+/// A longer key does not widen the column.
+pub(super) const KEY_COLUMNS_MAX: usize = 16;
+/// What is left of a key beside a long message.
+const KEY_COLUMNS_MIN: usize = 8;
+
+/// Where the parts of a record are in the output.
+pub(super) struct Parts {
+    pub(super) start: usize,
+    /// With the spaces after it. The value follows.
+    pub(super) key: Range<usize>,
+    /// `None` if the value is no event of a log.
+    pub(super) message_end: Option<usize>,
+}
 
 /// The beginning of a text.
 struct Fit {
@@ -17,13 +34,55 @@ pub(super) fn columns_of(text: &[u8]) -> usize {
     fit(text, usize::MAX).columns
 }
 
-/// Fits the record in `out[start..]` into one line, and appends its headers. Beside a long value, they get up to a third of
-/// the line.
-pub(super) fn cut_record(out: &mut Vec<u8>, start: usize, headers: &[u8], columns: usize) {
-    let used = cut_line(out, start, columns - columns_of(headers).min(columns / 3));
-    let start = out.len();
-    out.extend_from_slice(headers);
-    cut_line(out, start, columns.saturating_sub(used));
+/// Fits the record that ends `out` into one line, and appends its headers. A level and a message come first, then the key, and
+/// then the headers, which get up to a third of the line beside a long value.
+pub(super) fn cut_record(out: &mut Vec<u8>, parts: Parts, headers: &[u8], columns: usize) {
+    let Parts { start, key, message_end } = parts;
+    let value_columns_min = match message_end {
+        // One column says that more follows.
+        Some(end) => columns_of(&out[key.end..end]) + usize::from(end < out.len() || !headers.is_empty()),
+        None => columns_of(&out[key.end..]).min(columns / 3),
+    };
+    let room = columns.saturating_sub(columns_of(&out[start..key.start]) + value_columns_min);
+    let room = room.saturating_sub(cut_key(out, key, room));
+    let used = cut_line(out, start, columns - columns_of(headers).min(columns / 3).min(room));
+    if used < columns {
+        let start = out.len();
+        out.extend_from_slice(headers);
+        cut_line(out, start, columns - used);
+    }
+}
+
+/// Shortens a key that does not fit `room` to one of two widths, so that most messages stay aligned. Returns its width, with its
+/// spaces.
+fn cut_key(out: &mut Vec<u8>, key: Range<usize>, room: usize) -> usize {
+    let padded = columns_of(&out[key.clone()]);
+    let columns = if room > KEY_COLUMNS_MAX { KEY_COLUMNS_MAX } else { KEY_COLUMNS_MIN };
+    if padded <= room.max(columns + 1) {
+        return padded;
+    }
+    let text = out[key.clone()].trim_ascii_end();
+    if columns_of(text) <= columns {
+        out.drain(key.end - (padded - columns - 1)..key.end);
+        return columns + 1;
+    }
+    let kept = fit(text, columns - 1);
+    let reset = if text.contains(&ESCAPE) { RESET } else { b"" };
+    let spaces = std::iter::repeat_n(&b' ', columns - kept.columns);
+    out.splice(key.start + kept.bytes..key.end, reset.iter().chain(ELLIPSIS).chain(spaces).copied());
+    columns + 1
+}
+
+/// Appends a topic's name, without its middle if it is wider than `columns_max`. Names differ at either end.
+pub(super) fn write_topic(topic: &str, columns_max: usize, out: &mut Vec<u8>) {
+    let topic = topic.as_bytes();
+    if topic.len() <= columns_max {
+        return out.extend_from_slice(topic);
+    }
+    let kept = columns_max.saturating_sub(1);
+    out.extend_from_slice(&topic[..kept / 2]);
+    out.extend_from_slice(ELLIPSIS);
+    out.extend_from_slice(&topic[topic.len() - kept.div_ceil(2)..]);
 }
 
 /// Leaves the first line of `out[start..]`, with `…` in place of what does not fit `columns`. Returns its width.
@@ -45,7 +104,7 @@ fn cut_line(out: &mut Vec<u8>, start: usize, columns: usize) -> usize {
     if out[start..].contains(&ESCAPE) {
         out.extend_from_slice(RESET);
     }
-    out.extend_from_slice("…".as_bytes());
+    out.extend_from_slice(ELLIPSIS);
     kept.columns + 1
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Buffers {
     routine: Vec<u8>,
     /// The lines below the first one.
     pub(super) below: Vec<u8>,
+    /// Where the first line of the message ends in the output.
+    pub(super) message_end: Option<usize>,
 }
 
 pub(super) struct LogLine<'a> {
@@ -65,6 +67,7 @@ impl LogLine<'_> {
         if first.is_empty() {
             out.pop();
         }
+        self.buffers.message_end = Some(out.len());
         self.write_members(self.event.json, Place::default(), out);
         out.append(&mut self.buffers.routine);
     }

@@ -18,6 +18,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use clap::ColorChoice;
+use cut::{KEY_COLUMNS_MAX, Parts};
 use event::{Content, Event};
 use json::Spacing;
 use klamm_query::times::TimeParser;
@@ -39,8 +40,6 @@ use crate::format::{RecordView, write_decimal};
 /// Each partition has one of these.
 const PARTITION_STYLES: [Style; 5] = [TEAL, PURPLE, ORANGE, BLUE, GREEN];
 
-/// A longer key does not widen the column.
-const KEY_COLUMNS_MAX: usize = 16;
 /// Binary data up to the size of a SHA-256 hash is shown whole, and longer data by its first bytes.
 const WHOLE_BINARY_BYTES_MAX: usize = 32;
 const BINARY_START_BYTES: usize = 8;
@@ -69,6 +68,7 @@ pub struct View {
     has_colors: bool,
     shows_topic: bool,
     /// The columns are as wide as their widest entry so far.
+    topic_columns: usize,
     position_columns: usize,
     key_columns: usize,
     /// These buffers are empty between records.
@@ -102,6 +102,7 @@ impl View {
             times: crate::zones::line_parser(),
             has_colors: has_colors(color),
             shows_topic,
+            topic_columns: 0,
             position_columns: 0,
             key_columns: 0,
             buffers: Buffers::default(),
@@ -135,16 +136,20 @@ impl View {
         self.binary_advice.observe(record);
         let painter = Painter { has_colors: self.has_colors, highlighter };
         let start = out.len();
-        self.write_prefix(record, painter, out);
+        self.write_place(record, painter, out);
+        let key_start = out.len();
+        self.write_key(record.key, painter, out);
+        let key = key_start..out.len();
         match record.value {
             Some(value) => self.write_value(value, record.timestamp_ms, lines, painter, out),
             None => painter.paint(GRAY, b"(tombstone)", out),
         }
         let mut headers = std::mem::take(&mut self.headers);
         self.write_headers(&record.headers, painter, &mut headers);
+        let message_end = self.buffers.message_end.take();
         if let LongValues::Cut(columns) = self.long_values {
             out.append(&mut self.buffers.below);
-            cut::cut_record(out, start, &headers, columns);
+            cut::cut_record(out, Parts { start, key, message_end }, &headers, columns);
         } else {
             out.extend_from_slice(&headers);
             out.append(&mut self.buffers.below);
@@ -163,15 +168,16 @@ impl View {
         out: &mut Vec<u8>,
     ) {
         let painter = Painter { has_colors: self.has_colors, highlighter };
-        self.write_prefix(record, painter, out);
+        self.write_place(record, painter, out);
+        self.write_key(record.key, painter, out);
         match result {
             Printed::String(text) => write_text(text, painter, out),
             Printed::Json(json) => json::write(json, Spacing::Original, painter, out),
         }
     }
 
-    /// The time, the position and the key.
-    fn write_prefix(&mut self, record: &RecordView<'_>, painter: Painter<'_>, out: &mut Vec<u8>) {
+    /// The time and the position.
+    fn write_place(&mut self, record: &RecordView<'_>, painter: Painter<'_>, out: &mut Vec<u8>) {
         let RecordView { topic, partition, offset, .. } = *record;
         painter.paint(GRAY, self.time.show(record.timestamp_ms, self.clock.now_ms()), out);
         out.push(b' ');
@@ -179,8 +185,22 @@ impl View {
         painter.begin(PARTITION_STYLES[shade % PARTITION_STYLES.len()], out);
         let columns = self.write_position(topic, partition, offset, out);
         painter.end(out);
-        pad(self.position_columns - columns, out);
-        let columns = match record.key {
+        let excess = |columns: usize| columns.saturating_sub(self.topic_columns_max());
+        let widest = self.position_columns - excess(self.topic_columns);
+        pad(widest.saturating_sub(columns - excess(self.shown_columns(topic))), out);
+    }
+
+    fn topic_columns_max(&self) -> usize {
+        if let LongValues::Cut(columns) = self.long_values { columns / 3 } else { usize::MAX }
+    }
+
+    /// The width of the whole name, if topics are shown.
+    fn shown_columns(&self, topic: &str) -> usize {
+        if self.shows_topic { topic.len() } else { 0 }
+    }
+
+    fn write_key(&mut self, key: Option<&[u8]>, painter: Painter<'_>, out: &mut Vec<u8>) {
+        let columns = match key {
             Some(key) => {
                 painter.begin(BOLD, out);
                 let start = out.len();
@@ -199,17 +219,20 @@ impl View {
         pad(self.key_columns.saturating_sub(columns), out);
     }
 
-    /// Widens the column for it, and returns its own width.
+    /// Widens the column for it, and returns its own width with the topic's whole name.
     fn write_position(&mut self, topic: &str, partition: i32, offset: i64, out: &mut Vec<u8>) -> usize {
+        if self.shows_topic {
+            cut::write_topic(topic, self.topic_columns_max(), out);
+        }
         let start = out.len();
         if self.shows_topic {
-            out.extend_from_slice(topic.as_bytes());
             out.push(b':');
         }
         write_decimal(partition.into(), out);
         out.push(b'@');
         write_decimal(offset, out);
-        let columns = out.len() - start;
+        let columns = self.shown_columns(topic) + out.len() - start;
+        self.topic_columns = self.topic_columns.max(self.shown_columns(topic));
         self.position_columns = self.position_columns.max(columns);
         columns
     }

@@ -257,6 +257,33 @@ fn headers_precede_a_stack_trace_and_a_cut_keeps_the_message() {
 }
 
 #[test]
+fn a_cut_shortens_headers_keys_and_topics_before_the_message() {
+    const UUID: &str = "3f2b8c1e-1111-2222-3333-444455556666";
+    const LONG: &str = "production-eu-central-1-checkout-service-logs";
+    let value = br#"{"level":"info","msg":"request handled ok"}"#;
+    let headers = vec![HeaderRef { key: b"traceparent", value: Some(UUID.as_bytes()) }];
+    for (topic, key, columns, expected) in [
+        ("t", UUID, 80, "t:2@7 3f2b8c1e-1111-2… INFO  request handled ok [traceparent=3f2b8…"),
+        ("t", UUID, 54, "t:2@7 3f2b8c1… INFO  request handled ok …"),
+        ("t", UUID, 45, "t:2@7 3f2b8c1… INFO  request ha…"),
+        ("t", "漢字漢字漢字", 52, "t:2@7 漢字漢…  INFO  request handled ok"),
+        ("t", "k", 52, "t:2@7 k        INFO  request handled ok"),
+        (LONG, UUID, 80, "production-e…-service-logs:2@7 3f2b8c1… INFO  request handled ok […"),
+    ] {
+        let view = &mut View {
+            long_values: LongValues::Cut(columns),
+            shows_topic: true,
+            key_columns: KEY_COLUMNS_MAX,
+            ..view(ColorChoice::Always)
+        };
+        let record =
+            RecordView { topic, key: Some(key.as_bytes()), headers: headers.clone(), ..record(value) };
+        let shown = without_styles(&write(view, &record, None, &Highlighter::default()));
+        assert_eq!(shown, format!("09:00:00.123 {expected}\n"));
+    }
+}
+
+#[test]
 fn a_level_has_its_color_and_matches_are_highlighted() {
     let value_patterns = vec![Regex::new("error|rou").unwrap()];
     let highlighter = Highlighter { value_patterns, keeps_colors: true, ..Highlighter::default() };
