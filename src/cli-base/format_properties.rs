@@ -95,6 +95,13 @@ pub(crate) fn sort(text: &str, file: &Path) -> Result<Sorted, String> {
         let mistake = |why| format!("{}: line {line}: {why}", file.display());
         let key = unescaped(&written.key);
         let Some((topics, setting)) = split_key(&key).map_err(mistake)? else {
+            if is_cut_short(&written) {
+                return Err(mistake(format!(
+                    "the key ends after {:?}, since a colon, an equals sign or a space ends a key; write a backslash before \
+                     it, or (A|B) in place of (?:A|B)",
+                    shortened(&written.key)
+                )));
+            }
             sorted.others.push(written);
             continue;
         };
@@ -103,6 +110,15 @@ pub(crate) fn sort(text: &str, file: &Path) -> Result<Sorted, String> {
         sorted.formats.push(FormatProperty { topics: topics.to_owned(), setting, value, file, line });
     }
     Ok(sorted)
+}
+
+/// Whether the end of a format's key has become the beginning of its value.
+fn is_cut_short(Written { key, value, .. }: &Written) -> bool {
+    let has_setting = |setting: Setting| {
+        let ending = format!(".{}", setting.name());
+        value.split(&ending).skip(1).any(|rest| rest.trim_start().starts_with(['=', ':']))
+    };
+    key.starts_with(PREFIX) && Setting::ALL.into_iter().any(has_setting)
 }
 
 /// Like [`sort`], for a file that may have nothing else.

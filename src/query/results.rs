@@ -3,9 +3,10 @@
 use jaq_json::Val;
 
 use crate::fast_path::{FastPath, Scalar};
+use crate::variables::Variable;
 use crate::{
-    BUFFER, Input, LineFormat, Misorder, Mixing, Outcome, Printed, Query, QueryError, Results, message,
-    outcome, print,
+    BUFFER, Found, Input, LineFormat, Misorder, Mixing, Outcome, Printed, Query, QueryError, Results,
+    message, outcome, print,
 };
 
 /// The results of one evaluation, which may be repeated on another stack and so cannot pass them on as they come.
@@ -53,6 +54,28 @@ impl Query {
     /// Whether the query uses more of a record than the variables.
     pub fn reads_value(&self) -> bool {
         self.fast_path.as_ref().is_none_or(|fast_path| !fast_path.names().is_empty())
+    }
+
+    /// Whether it mentions `$key`.
+    pub fn reads_key(&self) -> bool {
+        self.compiled.variables.contains(&Variable::Key)
+    }
+
+    /// Whether it mentions `$type`.
+    pub fn reads_type(&self) -> bool {
+        self.compiled.variables.contains(&Variable::Type)
+    }
+
+    /// Like [`Self::find_in_record`], by the format of the topic's lines if it has one. A line that does not fit has no fields.
+    pub fn find_in_value(&self, input: &Input<'_>) -> Result<Found, QueryError> {
+        let Some((lines, line)) = input.origin.lines.zip(input.value) else {
+            return self.find_in_record(input);
+        };
+        let find = |json: &[u8]| self.find_unless_null(json, Some(input));
+        match self.on_json(Some(lines), line, input.timestamp_ms.into(), find) {
+            Err(QueryError::Misfit) => Ok(Ok(None)),
+            found => found,
+        }
     }
 
     /// Calls `each` with every result. A tombstone's value is null. If the query raises an error, there is no call, and

@@ -45,6 +45,8 @@ pub struct RecordView<'a> {
     pub schemas: [Option<&'a DecodedBy>; 2],
     /// What queries see in place of a decoded key and value that have decimals.
     pub with_decimals: [Option<&'a [u8]>; 2],
+    /// What the queries of a format string see in place of a key and a value that are printed as they are stored.
+    pub queried: [Option<&'a [u8]>; 2],
     /// In order, including duplicate keys.
     pub headers: Vec<HeaderRef<'a>>,
     pub batch: BatchInfo,
@@ -93,6 +95,7 @@ impl<'a> RecordView<'a> {
             is_decoded: (false, false),
             schemas: [None; 2],
             with_decimals: [None; 2],
+            queried: [None; 2],
             headers: record.headers.iter().collect(),
             batch: BatchInfo {
                 leader_epoch: batch.leader_epoch.0,

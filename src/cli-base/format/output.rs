@@ -254,11 +254,14 @@ impl OutputFormat {
     /// A query that raises an error gives null, and is reported.
     fn find(&self, field: &Field, record: &RecordView<'_>) -> Result<Option<Vec<u8>>, FormatError> {
         let with_numbers = field.text.side().and_then(|side| record.with_decimals[side as usize]);
-        let found = field.query.find_in_record(&Input {
-            value: field.text.of(record),
-            with_numbers,
-            ..record.input()
-        })?;
+        let queried =
+            |text: Text| text.side().and_then(|side| record.queried[side as usize]).or(text.of(record));
+        let input =
+            Input { key: queried(Text::Key), value: queried(field.text), with_numbers, ..record.input() };
+        let found = match field.text {
+            Text::Value => field.query.find_in_value(&input)?,
+            Text::Key | Text::Topic => field.query.find_in_record(&input)?,
+        };
         if self.is_speculative {
             return found.map_err(FormatError::Record);
         }
@@ -267,10 +270,17 @@ impl OutputFormat {
 
     pub(super) fn add_queries(&self, queries: &mut Queries) {
         for step in &self.steps {
-            if let Step::Field(field) = step
-                && let Some(side) = field.text.side()
-            {
-                queries.add_output(&field.query, side);
+            match step {
+                Step::Field(field) if let Some(side) = field.text.side() => {
+                    queries.add_output(&field.query, side)
+                }
+                Step::Text(Text::Key, _) | Step::Number(Number::KeyLength, _) => {
+                    queries.add_printed(Side::Key)
+                }
+                Step::Text(Text::Value, _) | Step::Number(Number::ValueLength, _) => {
+                    queries.add_printed(Side::Value)
+                }
+                _ => {}
             }
         }
     }

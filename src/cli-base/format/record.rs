@@ -4,7 +4,7 @@ use super::output::{FormatError, OutputFormat};
 use super::terminal::{escape_from, escape_json};
 use super::{JSON, RecordView, has_no_verb, json};
 use crate::exit::usage;
-use crate::schemas::Queries;
+use crate::schemas::{Queries, Side};
 
 #[derive(Debug, Clone)]
 pub enum RecordFormat {
@@ -36,8 +36,9 @@ impl RecordFormat {
     }
 
     pub fn add_queries(&self, queries: &mut Queries) {
-        if let Self::Format(format) = self {
-            format.add_queries(queries);
+        match self {
+            Self::Format(format) => format.add_queries(queries),
+            Self::Json { .. } => Side::BOTH.into_iter().for_each(|side| queries.add_printed(side)),
         }
     }
 

@@ -17,6 +17,7 @@ fn view(record: &Owned) -> RecordView<'_> {
         is_decoded: (false, false),
         schemas: [None; 2],
         with_decimals: [None; 2],
+        queried: [None; 2],
         topic: "t",
         partition: 0,
         offset: 0,

@@ -114,12 +114,19 @@ impl Renderer {
     /// All that select, format or count records.
     pub fn queries(&self) -> Queries {
         let mut queries = self.selection.conditions.queries();
+        for side in Side::BOTH {
+            if self.selection.searches(side) || (side == Side::Key && self.selection.key.is_some()) {
+                queries.add_read(side);
+            }
+        }
         match &self.layout {
             Layout::Format(format) => format.add_queries(&mut queries),
             Layout::Program { program, .. } => queries.add_output(program, Side::Value),
             Layout::Csv { table, .. } => table.add_queries(&mut queries),
             Layout::Counter(counter) => counter.add_queries(&mut queries),
-            Layout::Value(_) | Layout::View(_) | Layout::Nothing => {}
+            Layout::Value(_) => queries.add_printed(Side::Value),
+            Layout::View(_) => Side::BOTH.into_iter().for_each(|side| queries.add_printed(side)),
+            Layout::Nothing => {}
         }
         queries
     }
@@ -268,7 +275,7 @@ impl Renderer {
             Layout::Counter(counter) => return Ok(counter.count(&record.view(decoded).input())?),
             _ => return self.write(&record.view(decoded), iteration, out),
         };
-        out.extend_from_slice(decoded.value.as_deref().or(record.record.value).unwrap_or_default());
+        out.extend_from_slice(decoded.printed(Side::Value).or(record.record.value).unwrap_or_default());
         out.extend_from_slice(delimiter);
         Ok(())
     }

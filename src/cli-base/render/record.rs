@@ -5,7 +5,7 @@ use klamm_query::Origin;
 use klamm_record::{BatchHeader, RecordRef};
 
 use crate::format::{LogOffsets, RecordView, origin};
-use crate::schemas::Decoded;
+use crate::schemas::{Decoded, Side};
 
 #[derive(Clone, Copy)]
 pub struct LogRecord<'a> {
@@ -44,16 +44,21 @@ impl<'a> LogRecord<'a> {
         }
     }
 
-    /// The record with the parts of `decoded` in place of its own.
+    /// The record with the parts of `decoded` in place of its own, except those that are printed as they are stored.
     #[inline]
     pub fn view(self, decoded: &'a Decoded) -> RecordView<'a> {
+        let [key, value] = Side::BOTH.map(|side| decoded.printed(side));
+        let printed =
+            RecordRef { key: key.or(self.record.key), value: value.or(self.record.value), ..*self.record };
         RecordView {
-            is_decoded: (decoded.key.is_some(), decoded.value.is_some()),
-            schemas: decoded.schemas.each_ref().map(Option::as_ref),
+            is_decoded: (key.is_some(), value.is_some()),
+            schemas: Side::BOTH
+                .map(|side| decoded.printed(side).and(decoded.schemas[side as usize].as_ref())),
             with_decimals: decoded.with_decimals(),
+            queried: Side::BOTH.map(|side| decoded.only_queried(side)),
             log: self.log,
             origin: self.origin(decoded),
-            ..RecordView::new(self.topic, self.partition, self.batch, &decoded.over(self.record))
+            ..RecordView::new(self.topic, self.partition, self.batch, &printed)
         }
     }
 }

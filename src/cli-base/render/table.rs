@@ -102,7 +102,9 @@ impl CsvTable {
 
     pub(super) fn add_queries(&self, queries: &mut Queries) {
         let of_fields = self.columns.iter().filter(|column| column.query.is_none() && self.lines.is_none());
-        queries.add_table(of_fields.map(|column| column.name.as_str()));
+        if !self.is_chosen || !self.by_name.is_empty() {
+            queries.add_table(of_fields.map(|column| column.name.as_str()));
+        }
         for query in self.columns.iter().filter_map(|column| column.query.as_ref()) {
             queries.add_output(query, Side::Value);
         }

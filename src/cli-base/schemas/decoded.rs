@@ -24,13 +24,15 @@ pub struct Decoded {
     pub value_type: Option<Arc<str>>,
     /// How the value is read, if its topic's format says that it is a line of text.
     pub lines: Option<Arc<LineFormat>>,
-    /// Whether the key has a schema ID, does not fit that schema, and is kept as bytes.
+    /// Whether the key does not fit its schema, and is kept as bytes.
     pub has_misfit_key: bool,
     /// Whether it has fields or an `Any` that its schema does not define.
     pub is_incomplete: bool,
     /// The value for conditions: decimals are numbers, and unions name no branch. `None` if that makes no difference.
     pub(crate) compared: Option<Vec<u8>>,
     pub(super) with_decimals: [Option<Vec<u8>>; 2],
+    /// For each side, whether it is decoded only to be found or queried, and is printed as it is stored.
+    pub(super) stays_stored: [bool; 2],
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +63,25 @@ impl Decoded {
         is_incomplete: false,
         compared: None,
         with_decimals: [None, None],
+        stays_stored: [false; 2],
     };
+
+    #[inline]
+    fn part(&self, side: Side) -> Option<&[u8]> {
+        if side == Side::Key { self.key.as_deref() } else { self.value.as_deref() }
+    }
+
+    /// What is printed in place of the stored bytes.
+    #[inline]
+    pub(crate) fn printed(&self, side: Side) -> Option<&[u8]> {
+        self.part(side).filter(|_| !self.stays_stored[side as usize])
+    }
+
+    /// What queries see of a side that is printed as it is stored.
+    #[inline]
+    pub(crate) fn only_queried(&self, side: Side) -> Option<&[u8]> {
+        self.part(side).filter(|_| self.stays_stored[side as usize])
+    }
 
     /// `record` with its decoded parts substituted.
     #[inline]

@@ -135,20 +135,26 @@ impl Decoder {
         !self.files.is_empty() || (reads_ids && may_have_schema(record))
     }
 
-    /// Fails if a schema cannot be fetched or the data does not match it. A key that does not match its ID is left unchanged.
+    /// Fails if a schema cannot be fetched or the data does not match it. A key that does not match is left unchanged, unless a flag
+    /// names its file and the command needs it.
     pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
         let mut decoded = Decoded::default();
         for side in Side::BOTH {
             let Some(bytes) = side.of(record) else { continue };
             let found = if let Some(file) = &mut self.by_file[side as usize] {
-                let part = file.decode(&self.payloads, topic, record, bytes)?;
-                Some((DecodedBy::File(part.type_name.clone().unwrap_or_default()), part))
+                match file.decode(&self.payloads, topic, record, bytes) {
+                    Ok(part) => Some((DecodedBy::File(part.type_name.clone().unwrap_or_default()), part)),
+                    Err(error) if side == Side::Key && self.tolerates_in_key(error.cause) => {
+                        self.keep_key(topic, record, &mut decoded);
+                        continue;
+                    }
+                    Err(error) => return Err(error),
+                }
             } else {
                 match self.by_id(topic, record, side, bytes) {
                     Ok(found) => found,
                     Err(error) if side == Side::Key && error.is::<Misfit>() => {
-                        self.warn_of_key(topic, record);
-                        decoded.has_misfit_key = true;
+                        self.keep_key(topic, record, &mut decoded);
                         continue;
                     }
                     Err(error) => return Err(undecodable(&error, side, bytes)),
@@ -164,7 +170,9 @@ impl Decoder {
                 return Err(Undecodable { why: format!("{by}: {mistake}"), cause: Cause::Query });
             }
             decoded.with_decimals[side as usize] = part.with_decimals;
-            decoded.is_incomplete |= part.has_unknown_fields || part.unknown_type.is_some();
+            if side == Side::Value || self.payloads.queries.reads(side) {
+                decoded.is_incomplete |= part.has_unknown_fields || part.unknown_type.is_some();
+            }
             decoded.schemas[side as usize] = Some(by);
             match side {
                 Side::Key => decoded.key = Some(part.json),
@@ -178,15 +186,30 @@ impl Decoder {
         Ok(decoded)
     }
 
-    /// The cause is left out, since it may quote the key.
-    fn warn_of_key(&mut self, topic: &str, record: &RecordRef<'_>) {
-        if !std::mem::replace(&mut self.has_warned_of_key, true) {
-            warn_directly(format_args!(
-                "{} has a key that does not fit the schema of its ID, like the windowed keys of Kafka Streams; such keys are \
-                 taken as bytes",
-                place_of(topic, record)
-            ));
+    /// Whether a key stays bytes if its file fails for that `cause`.
+    fn tolerates_in_key(&self, cause: Cause) -> bool {
+        let queries = &self.payloads.queries;
+        if self.by_file[Side::Key as usize].as_ref().is_some_and(FileDecoder::is_of_format) {
+            cause == Cause::Record || !(queries.reads(Side::Key) || queries.prints(Side::Key))
+        } else {
+            cause == Cause::File && !queries.needs_flag(Side::Key)
         }
+    }
+
+    /// Leaves a key that does not fit as it is, and warns once. The cause is left out, since it may quote the key.
+    fn keep_key(&mut self, topic: &str, record: &RecordRef<'_>, decoded: &mut Decoded) {
+        decoded.has_misfit_key = true;
+        if std::mem::replace(&mut self.has_warned_of_key, true) {
+            return;
+        }
+        let schema = match &self.by_file[Side::Key as usize] {
+            Some(file) => file.origin(),
+            None => "the schema of its ID, like the windowed keys of Kafka Streams".to_owned(),
+        };
+        let place = place_of(topic, record);
+        warn_directly(format_args!(
+            "{place} has a key that does not fit {schema}; such keys are taken as bytes"
+        ));
     }
 
     /// `None` if `bytes` are plain.

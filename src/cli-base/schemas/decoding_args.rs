@@ -1,15 +1,17 @@
 //! The flags of every command that decodes records, and the schema files that they name.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use klamm_schemas::exact::Json;
 
 use super::encoder::Encoder;
 use super::files::SchemaFile;
+use super::formats::Formats;
 use super::from_file::{Attempt, Hints};
 use super::payload::PayloadDecoder;
 use super::queries::Queries;
 use super::side::Side;
+use super::source::settings_of;
 use crate::exit::usage;
 use crate::lines::LineFlags;
 
@@ -21,9 +23,15 @@ pub struct DecodingArgs {
     #[arg(long, value_name = "FILE", hide_short_help = true, help_heading = "Output")]
     schema: Option<PathBuf>,
 
-    /// With --schema, the name of the values' message or Avro type, if there are several [default: the message that
-    /// each record's prefix names]
-    #[arg(long, value_name = "NAME", requires = "schema", hide_short_help = true, help_heading = "Output")]
+    /// The name of the values' message or Avro type, if --schema or the topic's format has several [default: the message
+    /// that each record's prefix names]
+    #[arg(
+        long,
+        value_name = "NAME",
+        conflicts_with = "no_schemas",
+        hide_short_help = true,
+        help_heading = "Output"
+    )]
     message: Option<String>,
 
     /// Like --schema, for keys
@@ -34,7 +42,7 @@ pub struct DecodingArgs {
     #[arg(
         long,
         value_name = "NAME",
-        requires = "key_schema",
+        conflicts_with = "no_schemas",
         hide_short_help = true,
         help_heading = "Output"
     )]
@@ -70,8 +78,42 @@ pub struct SoughtKey {
 }
 
 impl DecodingArgs {
-    pub fn has_files(&self) -> bool {
-        self.has_key_file() || self.schema.is_some()
+    /// Whether they name a file or a message, and so ask for decoded records.
+    pub fn name_any_type(&self) -> bool {
+        Side::BOTH.into_iter().any(|side| self.name_type(side))
+    }
+
+    pub fn name_type(&self, side: Side) -> bool {
+        self.file(side).is_some() || self.message(side).is_some()
+    }
+
+    fn file(&self, side: Side) -> Option<&Path> {
+        if side == Side::Key { self.key_schema.as_deref() } else { self.schema.as_deref() }
+    }
+
+    pub(super) fn message(&self, side: Side) -> Option<&str> {
+        if side == Side::Key { self.key_message.as_deref() } else { self.message.as_deref() }
+    }
+
+    /// Whether they name a message of the file of each topic's format.
+    pub fn choose_in_format(&self, side: Side) -> bool {
+        self.message(side).is_some() && self.file(side).is_none()
+    }
+
+    /// A usage error if they name a message, and neither a flag nor any of `formats` has a file for it.
+    pub fn check_messages(&self, formats: &Formats) -> anyhow::Result<()> {
+        self.check_messages_by(|side| formats.has_any_schema(side))
+    }
+
+    pub(super) fn check_messages_by(&self, has_schema: impl Fn(Side) -> bool) -> anyhow::Result<()> {
+        let lacks_file = |side: &Side| self.choose_in_format(*side) && !has_schema(*side);
+        let Some(side) = Side::BOTH.into_iter().find(lacks_file) else { return Ok(()) };
+        Err(usage(format!(
+            "'{}' needs '{} FILE', or a topic whose format has topic.NAME.{}",
+            side.message_flag(),
+            side.schema_flag(),
+            settings_of(side).0.name()
+        )))
     }
 
     /// The sides that neither these flags nor `lines` decide, and that are left to the format of each topic.
@@ -84,16 +126,11 @@ impl DecodingArgs {
         Side::BOTH.into_iter().filter(|side| !is_decided(side)).collect()
     }
 
-    pub fn has_key_file(&self) -> bool {
-        self.key_schema.is_some()
-    }
-
     pub fn load_files(&self) -> anyhow::Result<SchemaFiles> {
-        let load = |side, path: &Option<PathBuf>, message: &Option<String>| {
-            path.as_deref().map(|path| SchemaFile::load(side, path, message.as_deref())).transpose()
-        };
-        let value = load(Side::Value, &self.schema, &self.message)?;
-        Ok(SchemaFiles::new(load(Side::Key, &self.key_schema, &self.key_message)?, value))
+        let load =
+            |side| self.file(side).map(|path| SchemaFile::load(side, path, self.message(side))).transpose();
+        let value = load(Side::Value)?;
+        Ok(SchemaFiles::new(load(Side::Key)?, value))
     }
 
     /// `text` as a key of the file of `--key-schema`; `None` without that flag. A string needs no quotes.

@@ -45,6 +45,29 @@ impl FileDecoder {
         record: &RecordRef<'_>,
         bytes: &[u8],
     ) -> Result<Part, Undecodable> {
+        self.read(decoder, topic, record, bytes).map_err(|Undecodable { why, cause }| {
+            // Nobody has asked for a format by a flag, so a person is shown the record's bytes.
+            let cause = if cause == Cause::File && self.is_of_format() { Cause::Record } else { cause };
+            Undecodable { why: self.file.worded(why), cause }
+        })
+    }
+
+    pub(super) fn is_of_format(&self) -> bool {
+        self.file.source.is_some()
+    }
+
+    /// The flag or the property that names the file.
+    pub(super) fn origin(&self) -> String {
+        self.file.worded(format!("'{}'", self.side.schema_flag()))
+    }
+
+    fn read(
+        &mut self,
+        decoder: &PayloadDecoder,
+        topic: &str,
+        record: &RecordRef<'_>,
+        bytes: &[u8],
+    ) -> Result<Part, Undecodable> {
         let (file, side) = (&self.file, self.side);
         let header = self.claim_in_header(record);
         let prefixes = match self.prefixes.get_mut(topic) {
@@ -133,7 +156,7 @@ impl FileDecoder {
             return;
         };
         self.has_warned_of_lack = true;
-        warn_directly(format_args!("{} has {lack}", place()));
+        warn_directly(self.file.worded(format!("{} has {lack}", place())));
     }
 }
 

@@ -18,6 +18,7 @@ use super::decoded::Decoded;
 use super::directory::log_directory_of;
 use super::files::{SchemaFile, is_number};
 use super::side::Side;
+use super::source::{FormatSource, settings_of};
 use crate::args::{Connection, Target};
 use crate::exit::{bad_file, in_one_line};
 use crate::format_properties::{FormatProperty, Setting, only_formats};
@@ -85,14 +86,6 @@ impl TopicFormat {
     }
 }
 
-/// The settings for the file and the message of a side.
-fn settings_of(side: Side) -> (Setting, Setting) {
-    match side {
-        Side::Key => (Setting::KeySchema, Setting::KeyMessage),
-        Side::Value => (Setting::Schema, Setting::Message),
-    }
-}
-
 fn side_of(setting: Setting) -> Side {
     match setting {
         Setting::KeySchema | Setting::KeyMessage => Side::Key,
@@ -135,7 +128,7 @@ impl Formats {
                 None => rule.own_format(index),
             };
             errors.extend(formats.lines(format).err());
-            errors.extend(Side::BOTH.into_iter().filter_map(|side| formats.load(format, side).err()));
+            errors.extend(Side::BOTH.into_iter().filter_map(|side| formats.load(format, side, None).err()));
         }
         let mut mistakes = Vec::from_iter(errors.iter().map(in_one_line));
         mistakes.order();
@@ -145,6 +138,15 @@ impl Formats {
 
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
+    }
+
+    /// Whether any topic has a schema for that side.
+    pub(super) fn has_any_schema(&self, side: Side) -> bool {
+        self.rules.iter().any(|rule| rule.is_set(settings_of(side).0))
+    }
+
+    pub fn has_schema(&self, topic: &str, side: Side) -> bool {
+        self.schema_property(self.of(topic), side).is_some()
     }
 
     /// What a query needs to know of each record of `topic`. `None` if that takes a decoder.
@@ -183,13 +185,22 @@ impl Formats {
         self.rules[rule?].get(setting)
     }
 
-    /// `None` if the format has no schema for that side.
-    pub(super) fn load(&self, format: TopicFormat, side: Side) -> anyhow::Result<Option<SchemaFile>> {
+    /// `None` if the format has no schema for that side. `flag` is the name of a message, which wins over a property.
+    pub(super) fn load(
+        &self,
+        format: TopicFormat,
+        side: Side,
+        flag: Option<&str>,
+    ) -> anyhow::Result<Option<SchemaFile>> {
         let Some(rules) = format.schemas[side as usize] else { return Ok(None) };
         let (file_setting, message_setting) = settings_of(side);
         let message = self.property(rules.message, message_setting).filter(|it| !it.value.is_empty());
         match (self.property(rules.file, file_setting), message) {
-            (Some(file), _) => load(side, file, message).map(Some),
+            (Some(file), _) => {
+                let name = flag.or(message.map(|message| message.value.as_str()));
+                let message = flag.is_none().then(|| message.unwrap_or(file).clone());
+                load(&FormatSource { side, file: file.clone(), message }, name).map(Some)
+            }
             (None, Some(message)) => {
                 Err(bad_file(format!("{message} has no schema: add {}=FILE", message.key_of(file_setting))))
             }
@@ -265,8 +276,8 @@ fn of_expression(property: &FormatProperty, why: &str) -> String {
     }
 }
 
-fn load(side: Side, file: &FormatProperty, message: Option<&FormatProperty>) -> anyhow::Result<SchemaFile> {
-    let name = message.map(|message| message.value.as_str());
+fn load(source: &FormatSource, message: Option<&str>) -> anyhow::Result<SchemaFile> {
+    let file = &source.file;
     let path = if is_number(&file.value) {
         file.value.clone().into()
     } else {
@@ -274,10 +285,10 @@ fn load(side: Side, file: &FormatProperty, message: Option<&FormatProperty>) -> 
         check_path(&path).map_err(|why| bad_file(format!("{file}: {}: {why}", path.display())))?;
         path
     };
-    SchemaFile::load(side, &path, name).map_err(|error| {
+    SchemaFile::of_format(source, &path, message).map_err(|error| {
         let why = in_one_line(&error);
-        let cause = message.filter(|_| why.contains(side.message_flag())).unwrap_or(file);
-        let why = without_flags(&why, side, cause);
+        let cause = source.cause_of(&why);
+        let why = source.reword(&why);
         let names_property = why.contains(&cause.key_of(cause.setting));
         bad_file(if names_property { format!("{}: {why}", cause.place()) } else { format!("{cause}: {why}") })
     })
@@ -289,18 +300,6 @@ fn check_path(path: &Path) -> Result<(), String> {
         format!("{error}; expected a .proto or .avsc file, a folder, a descriptor set, or one of {numbers}")
     })?;
     if found.is_file() || found.is_dir() { Ok(()) } else { Err("not a regular file".to_owned()) }
-}
-
-/// Rewords a message about the flags of `side`, for a user who has written `property` and its kin in their place.
-pub(super) fn without_flags(message: &str, side: Side, property: &FormatProperty) -> String {
-    let (file_setting, message_setting) = settings_of(side);
-    let mut message = message.to_owned();
-    for (flag, setting) in [(side.schema_flag(), file_setting), (side.message_flag(), message_setting)] {
-        let key = property.key_of(setting);
-        message = message.replace(&format!("'{flag} "), &format!("'{key}="));
-        message = message.replace(&format!("'{flag}'"), &key);
-    }
-    message
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod payload;
 mod prefixes;
 mod queries;
 mod side;
+mod source;
 mod topic_decoders;
 mod type_names;
 mod undecodable;
@@ -35,7 +36,7 @@ use klamm_schemas::STACK_BYTES;
 pub use klamm_schemas::number::Number;
 pub use queries::Queries;
 pub use side::{Side, may_have_schema};
-pub use topic_decoders::{DecoderOptions, TopicDecoders};
+pub use topic_decoders::{DecoderOptions, PrintedBy, TopicDecoders};
 pub use undecodable::{Cause, Undecodable};
 
 /// Runs `work` on a thread whose stack is large enough for deeply nested schemas.

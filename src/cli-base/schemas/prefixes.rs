@@ -38,13 +38,13 @@ impl Prefixes {
             (Claim::AvroId(id), _) => {
                 let first = *self.first_id.get_or_insert(*id);
                 if *id != first && !std::mem::replace(&mut self.has_second_id, true) {
-                    warn_directly(format_args!(
+                    warn_directly(file.worded(format!(
                         "{} has the schema ID {id}, and earlier records have {first}; '{}' reads both as {}, which is \
                          right only if they have the same fields in the same order; '--schemas URL' uses each record's own schema",
                         place(),
                         side.schema_flag(),
                         file.name
-                    ));
+                    )));
                 }
             }
             _ => {}

@@ -1,4 +1,4 @@
-//! What the queries of a command need from the decoding of records.
+//! What the queries, the filters and the output of a command need from the decoding of records.
 
 use klamm_query::{LineFormat, Query};
 use klamm_schemas::protobuf::record::Message;
@@ -12,9 +12,41 @@ pub struct Queries {
     /// For each side, whether it is printed or counted by way of a query.
     has_output: [bool; 2],
     of_values: Vec<Query>,
+    /// For each side, whether a query, a pattern or a comparison looks into it.
+    is_read: [bool; 2],
+    /// For each side, whether it is printed as a whole.
+    is_printed: [bool; 2],
+    has_query: bool,
 }
 
 impl Queries {
+    pub fn add_read(&mut self, side: Side) {
+        self.is_read[side as usize] = true;
+        self.has_query = true;
+    }
+
+    pub fn add_printed(&mut self, side: Side) {
+        self.is_printed[side as usize] = true;
+    }
+
+    pub fn reads(&self, side: Side) -> bool {
+        self.is_read[side as usize]
+    }
+
+    /// Whether the output has a query, as opposed to the selection.
+    pub fn has_any_output(&self) -> bool {
+        self.has_output.contains(&true)
+    }
+
+    pub(super) fn prints(&self, side: Side) -> bool {
+        self.is_printed[side as usize]
+    }
+
+    /// Whether a record must fit the file that a flag names for `side`. Without any query, the flag asks for that check.
+    pub(super) fn needs_flag(&self, side: Side) -> bool {
+        self.reads(side) || self.prints(side) || !self.has_query
+    }
+
     pub(crate) fn add_condition(&mut self, query: &Query) {
         self.add_paths(query, Side::Value);
     }
@@ -27,11 +59,16 @@ impl Queries {
 
     /// A table of the value's fields, which has a column for each of `names`.
     pub(crate) fn add_table<'a>(&mut self, names: impl Iterator<Item = &'a str>) {
+        self.add_read(Side::Value);
         self.has_output[Side::Value as usize] = true;
         self.paths[Side::Value as usize].extend(names.map(|name| vec![Some(name.to_owned())]));
     }
 
     fn add_paths(&mut self, query: &Query, input: Side) {
+        self.has_query = true;
+        self.is_read[input as usize] |= query.reads_value();
+        self.is_read[Side::Key as usize] |= query.reads_key();
+        self.is_read[Side::Value as usize] |= query.reads_type();
         if input == Side::Value {
             self.of_values.push(query.clone());
         }

@@ -9,10 +9,10 @@ use klamm_record::RecordRef;
 use tokio::runtime::Handle;
 
 use super::client::Registry;
-use super::decoded::Decoded;
+use super::decoded::{Decoded, DecodedBy};
 use super::decoder::Decoder;
 use super::decoding_args::{DecodingArgs, SchemaFiles, SoughtKey};
-use super::formats::{Formats, TopicFormat, without_flags};
+use super::formats::{Formats, TopicFormat};
 use super::queries::Queries;
 use super::side::Side;
 use super::undecodable::{Cause, Undecodable};
@@ -25,6 +25,18 @@ pub struct TopicDecoders {
     by_format: HashMap<TopicFormat, Decoder>,
     topics: RefCell<KnownTopics>,
     options: DecoderOptions,
+    /// Otherwise no value is decoded, and so none can cause an error.
+    needs_values: bool,
+}
+
+/// What decodes the keys and values that are printed whole. Queries and filters see all that is decoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PrintedBy {
+    /// The files and messages that flags name.
+    Flags,
+    FlagsAndIds,
+    /// Also the formats of topics.
+    All,
 }
 
 /// What all decoders of a command have in common.
@@ -33,6 +45,7 @@ pub struct DecoderOptions {
     /// Those of the flags.
     pub files: SchemaFiles,
     pub queries: Queries,
+    pub printed_by: PrintedBy,
     /// Whether records will be tested with `--where`.
     pub has_conditions: bool,
     /// Whether `--schemas URL` is given, which wins over a format for the records that have a schema ID.
@@ -49,6 +62,21 @@ struct KnownTopics {
 }
 
 impl DecoderOptions {
+    fn needs_values(&self) -> bool {
+        if self.flags.name_type(Side::Value) {
+            return self.queries.needs_flag(Side::Value);
+        }
+        self.queries.reads(Side::Value)
+            || (self.queries.prints(Side::Value) && self.printed_by != PrintedBy::Flags)
+    }
+
+    fn stays_stored(&self, side: Side, by: &DecodedBy) -> bool {
+        match by {
+            DecodedBy::Id(_) => self.printed_by == PrintedBy::Flags,
+            DecodedBy::File(_) => self.printed_by != PrintedBy::All && !self.flags.name_type(side),
+        }
+    }
+
     fn decoder(&self, files: SchemaFiles) -> anyhow::Result<Decoder> {
         let mut decoder = Decoder::new(files, self.runtime.clone(), &self.flags, self.has_conditions);
         decoder.prepare_for(self.queries.clone())?;
@@ -64,6 +92,7 @@ impl TopicDecoders {
             formats: Arc::default(),
             by_format: HashMap::new(),
             topics: RefCell::default(),
+            needs_values: options.needs_values(),
             options,
         })
     }
@@ -116,6 +145,12 @@ impl TopicDecoders {
 
     /// Loads the formats of the `topics` that a command is about to read, so that a mistake ends it before any record is printed.
     pub fn prepare<'t>(&mut self, topics: impl IntoIterator<Item = &'t str>) -> anyhow::Result<()> {
+        let topics = Vec::from_iter(topics);
+        if !topics.is_empty() {
+            self.options
+                .flags
+                .check_messages_by(|side| topics.iter().any(|topic| self.has_file(topic, side)))?;
+        }
         let mut lacks = Vec::new();
         for topic in topics {
             let format = self.format_of(topic);
@@ -143,8 +178,10 @@ impl TopicDecoders {
         let format = self.format_of(topic);
         let files = self.decoder_of(format)?.files().clone();
         self.options.flags.sought_key(&files, text).map_err(|error| {
-            let Some(property) = self.formats.schema_property(format, Side::Key) else { return error };
-            usage(format!("{} ({property})", without_flags(&in_one_line(&error), Side::Key, property)))
+            let Some(source) = files.of(Side::Key).and_then(|file| file.source.as_ref()) else {
+                return error;
+            };
+            usage(format!("{} ({})", source.reword(&in_one_line(&error)), source.file))
         })
     }
 
@@ -158,7 +195,7 @@ impl TopicDecoders {
         };
         let file = |side| match self.options.files.of(side) {
             Some(of_flag) => Ok(Some(of_flag.clone())),
-            None => self.formats.load(format, side),
+            None => self.formats.load(format, side, self.options.flags.message(side)),
         };
         let mut decoder = self.options.decoder(SchemaFiles::new(file(Side::Key)?, file(Side::Value)?))?;
         decoder.stores_positions = self.plain.stores_positions;
@@ -174,8 +211,18 @@ impl TopicDecoders {
         self.plain.applies_to(record) || self.format_of(topic) != TopicFormat::NONE
     }
 
-    /// Fails if a schema cannot be loaded or fetched, or the data does not match it.
+    /// Decodes what the command needs. Fails if a schema cannot be loaded or fetched, or the data does not match it.
     pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
+        let value = record.value.filter(|_| self.needs_values);
+        let mut decoded = self.decode_whole(topic, &RecordRef { value, ..*record })?;
+        decoded.stays_stored = Side::BOTH.map(|side| {
+            decoded.schemas[side as usize].as_ref().is_some_and(|by| self.options.stays_stored(side, by))
+        });
+        Ok(decoded)
+    }
+
+    /// Like [`Self::decode`], whatever the command needs.
+    pub fn decode_whole(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
         let mut format = self.format_of(topic);
         if self.options.prefers_ids {
             for side in Side::BOTH {
@@ -187,21 +234,10 @@ impl TopicDecoders {
         }
         // Later records would fail too.
         let unusable = |error| Undecodable { why: in_one_line(&error), cause: Cause::Usage };
-        let outcome = self.decoder_of(format).map_err(unusable)?.decode(topic, record);
-        let mut decoded = outcome.map_err(|error| self.of_format(error, format))?;
+        let mut decoded = self.decoder_of(format).map_err(unusable)?.decode(topic, record)?;
         if decoded.value.is_none() {
             decoded.lines = self.formats.lines(format).map_err(unusable)?.cloned();
         }
         Ok(decoded)
-    }
-
-    /// Names the property that a record does not fit. Nobody has asked for it by a flag, so a person is shown the record's bytes.
-    fn of_format(&self, error: Undecodable, format: TopicFormat) -> Undecodable {
-        let side = if error.why.starts_with("the key") { Side::Key } else { Side::Value };
-        let Some(property) = self.formats.schema_property(format, side) else { return error };
-        Undecodable {
-            why: format!("{} ({})", without_flags(&error.why, side, property), property.place()),
-            cause: if error.cause == Cause::File { Cause::Record } else { error.cause },
-        }
     }
 }

@@ -256,8 +256,9 @@ impl Args {
 
     fn schemas(&self, conditions: &Conditions, output: &mut Output) -> anyhow::Result<Option<Schemas>> {
         let mut queries = conditions.queries();
-        if let Some(format) = &self.format {
-            RecordFormat::compile(format, "format", false)?.add_queries(&mut queries);
+        match &self.format {
+            Some(format) => RecordFormat::compile(format, "format", false)?.add_queries(&mut queries),
+            None => Side::BOTH.into_iter().for_each(|side| queries.add_printed(side)),
         }
         let mut open_sides = self.decoding.open_sides(&self.lines);
         open_sides.retain(|side| match side {
@@ -402,7 +403,7 @@ impl KafkaOptions {
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     // Like Kafka's decoders, a schema file implies that keys and values are shown.
-    args.kafka.print_data_log |= args.decoding.has_files();
+    args.kafka.print_data_log |= args.decoding.name_any_type();
     let has_conditions = !args.conditions.is_empty();
     args.kafka.print_data_log |= has_conditions && !args.kafka.deep_iteration && args.format.is_none();
     let records = args.kafka.records(output.is_terminal() && !args.raw);

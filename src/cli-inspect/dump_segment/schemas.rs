@@ -1,6 +1,6 @@
 //! Decodes the records of a dump: by the user's files, by a named registry, or by the schemas and formats of each log's own directory.
 //!
-//! Without a flag or a condition that needs it, a dump shows the stored bytes, as Kafka's does.
+//! Without a flag or a query that needs it, a dump shows the stored bytes, as Kafka's does.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,8 +9,8 @@ use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{
-    Decoded, DecoderOptions, DecodingArgs, Formats, Queries, Registry, RegistryArgs, Side, TopicDecoders,
-    Undecodable, log_directory_of,
+    Decoded, DecoderOptions, DecodingArgs, Formats, PrintedBy, Queries, Registry, RegistryArgs, Side,
+    TopicDecoders, Undecodable, log_directory_of,
 };
 use klamm_client::ClientConfig;
 use klamm_directory::paths::split;
@@ -52,15 +52,31 @@ struct Directories {
     connection: Connection,
     /// The sides that a topic's format decodes.
     sides: Vec<Side>,
+    decoding: DecodingArgs,
     /// `-d`, which may list several directories of one node.
     named: Option<PathBuf>,
     /// The log directory whose schemas and formats the decoders have.
     current: Option<PathBuf>,
 }
 
+impl SchemaFlags<'_> {
+    fn printed_by(&self) -> PrintedBy {
+        if self.has_conditions || self.registry.asks_for_formats() {
+            PrintedBy::All
+        } else if self.registry.named().is_some() {
+            PrintedBy::FlagsAndIds
+        } else {
+            PrintedBy::Flags
+        }
+    }
+}
+
 impl Directories {
-    fn new(flags: SchemaFlags<'_>, output: &mut Output) -> anyhow::Result<Self> {
-        let SchemaFlags { registry, has_conditions, .. } = flags;
+    fn new(flags: SchemaFlags<'_>, queries: &Queries, output: &mut Output) -> anyhow::Result<Self> {
+        let SchemaFlags { registry, decoding, .. } = flags;
+        let is_all = flags.printed_by() == PrintedBy::All;
+        let mut sides = flags.open_sides;
+        sides.retain(|side| is_all || queries.reads(*side) || decoding.choose_in_format(*side));
         let connection = Connection::to_cluster("", REGISTRY_TIMEOUT, flags.properties);
         let mut server = None;
         if registry.named().is_some_and(|url| url != "auto") {
@@ -70,7 +86,8 @@ impl Directories {
             registry: registry.clone(),
             server,
             connection,
-            sides: if has_conditions || registry.asks_for_formats() { flags.open_sides } else { Vec::new() },
+            sides,
+            decoding: decoding.clone(),
             named: flags.dir.map(Path::to_owned).or_else(directory_of_environment),
             current: None,
         })
@@ -88,6 +105,7 @@ impl Directories {
         }
         let connection = Connection { bootstrap: None, dir: Some(place.clone()), ..self.connection.clone() };
         let formats = Formats::read(&connection, &self.sides)?;
+        self.decoding.check_messages(&formats)?;
         let registry = match &self.server {
             Some(server) => server.clone(),
             None => self.registry.beside(&formats).for_directory(&place, &ClientConfig::default())?,
@@ -106,20 +124,25 @@ impl Schemas {
         output: &mut Output,
     ) -> anyhow::Result<Option<Self>> {
         let SchemaFlags { registry, decoding, has_conditions, .. } = flags;
-        let uses_ids = !decoding.no_schemas && (registry.named().is_some() || has_conditions);
-        if !uses_ids && !decoding.has_files() {
+        let printed_by = flags.printed_by();
+        let chooses_in_format = Side::BOTH.into_iter().any(|side| decoding.choose_in_format(side));
+        let uses_directories = !decoding.no_schemas
+            && (printed_by != PrintedBy::Flags || queries.has_any_output() || chooses_in_format);
+        if !uses_directories && !decoding.name_any_type() {
             return Ok(None);
         }
         let runtime = Runtime::new(1)?;
         let decoders = TopicDecoders::new(DecoderOptions {
             flags: decoding.clone(),
             files: decoding.load_files()?,
-            queries,
+            queries: queries.clone(),
+            printed_by,
             has_conditions,
             prefers_ids: registry.has_url_flag(),
             runtime: runtime.handle().clone(),
         })?;
-        let directories = if uses_ids { Some(Directories::new(flags, output)?) } else { None };
+        let directories =
+            if uses_directories { Some(Directories::new(flags, &queries, output)?) } else { None };
         Ok(Some(Self { decoders, directories, is_on: false, _runtime: runtime }))
     }
 

@@ -175,7 +175,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Some(key) = &selection.key {
         setup.select_key(&mut sink, key.clone(), matches!(args.key_encoding, KeyEncoding::Text))?;
     }
-    sink.has_key_condition = args.filters.conditions.iter().any(|condition| condition.contains("$key"));
+    // The listing prints the records.
+    sink.renderer.set_counter(None);
+    sink.has_key_condition = sink.renderer.selection.conditions.queries().reads(Side::Key);
     let doubts = schema_doubts(args, &connection, &sink);
     let outcome =
         setup.run(sink, output, |_, sink, output| erase(args, &selection, &dirs, doubts, sink, output));
@@ -209,7 +211,7 @@ fn schema_doubts(args: &Args, connection: &Connection, sink: &Sink) -> SchemaDou
     let is_compared = |side: &Side| match side {
         _ if sink.renderer.selection.searches(*side) => true,
         Side::Key => has_text_key || sink.has_key_condition,
-        Side::Value => !args.filters.conditions.is_empty(),
+        Side::Value => sink.renderer.selection.conditions.queries().reads(Side::Value),
     };
     SchemaDoubts { warns: true, sides: Side::BOTH.into_iter().filter(is_compared).collect() }
 }

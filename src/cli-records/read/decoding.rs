@@ -7,6 +7,7 @@ use klamm_cli_base::internal_topics::InternalTopic;
 use klamm_cli_base::render::LogRecord;
 use klamm_cli_base::schemas::{Decoded, Formats, Side, SoughtKey, TopicDecoders, Undecodable};
 use klamm_client::TopicPattern;
+use klamm_record::RecordRef;
 
 pub(crate) struct Decoder {
     schemas: Option<TopicDecoders>,
@@ -81,6 +82,20 @@ impl Decoder {
     pub(super) fn applies_to(&self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
         self.decodes_internal
             || self.schemas.as_ref().is_some_and(|schemas| schemas.applies_to(topic, record))
+    }
+
+    /// Also a value that no query needs. A part that cannot be decoded stays as it is.
+    pub(super) fn decode_what_fits(&mut self, in_log: LogRecord<'_>) -> Decoded {
+        let Some(schemas) = self.schemas.as_mut().filter(|_| !in_log.batch.is_control()) else {
+            return Decoded::default();
+        };
+        schemas.decode_whole(in_log.topic, in_log.record).unwrap_or_else(|_| self.decode_key(in_log))
+    }
+
+    /// Only the key, if it can be decoded.
+    pub(super) fn decode_key(&mut self, in_log: LogRecord<'_>) -> Decoded {
+        self.decode(LogRecord { record: &RecordRef { value: None, ..*in_log.record }, ..in_log })
+            .unwrap_or_default()
     }
 
     pub(super) fn decode(

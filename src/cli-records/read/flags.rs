@@ -16,13 +16,14 @@ use klamm_cli_base::render::{
 };
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{
-    DecoderOptions, DecodingArgs, Formats, Queries, RegistryArgs, SchemaFiles, Side, TopicDecoders,
+    DecoderOptions, DecodingArgs, Formats, PrintedBy, Queries, RegistryArgs, SchemaFiles, Side, TopicDecoders,
 };
 use klamm_client::{ClientConfig, IsolationLevel};
 use klamm_query::{LineFormat, Query, is_empty_pattern, is_variable};
 
 use super::decoding::Decoder;
 use super::sink::Sink;
+use super::stored_search::StoredSearch;
 
 pub(crate) const SELECTION_HEADING: &str = "Selection";
 pub(crate) const OUTPUT_HEADING: &str = "Output";
@@ -322,10 +323,14 @@ impl Setup<'_> {
         output: &mut Output,
         work: impl FnOnce(ClientConfig, &mut Sink, &mut Output) -> anyhow::Result<Exit>,
     ) -> anyhow::Result<Exit> {
-        let queries = sink.renderer.queries();
+        let mut queries = sink.renderer.queries();
+        if self.is_for_people {
+            Side::BOTH.into_iter().for_each(|side| queries.add_printed(side));
+        }
         // A usage error comes before any connection.
         sink.files.check(&queries)?;
-        let formats = self.formats(&sink)?;
+        let formats = self.formats(&sink, &queries)?;
+        sink.stored_search = self.stored_search(&sink, &queries);
         let mut config = self.connection.client_config(output)?;
         if self.is_uncommitted {
             config.consumer.isolation = IsolationLevel::ReadUncommitted;
@@ -344,14 +349,47 @@ impl Setup<'_> {
         Ok(if exit == Exit::Done { Exit::failed_if(sink.skipped > 0) } else { exit })
     }
 
-    /// The formats of topics, for the sides that no flag decides, if the command has a use for them.
-    fn formats(&self, sink: &Sink) -> anyhow::Result<Formats> {
-        let mut sides = self.format.decoding.open_sides(&self.filters.lines);
-        if !(self.is_for_people || self.runs_query() || self.registry.asks_for_formats()) {
-            // A key must be found in a script as it is on a terminal.
-            sides.retain(|side| *side == Side::Key && sink.key_text.is_some());
+    fn printed_by(&self) -> PrintedBy {
+        if self.is_for_people || self.runs_query() || self.registry.asks_for_formats() {
+            PrintedBy::All
+        } else if self.registry.is_specified(self.connection) {
+            PrintedBy::FlagsAndIds
+        } else {
+            PrintedBy::Flags
         }
-        Formats::read(self.connection, &sides)
+    }
+
+    /// The formats of topics, for the sides that no flag decides, if the command has a use for them.
+    fn formats(&self, sink: &Sink, queries: &Queries) -> anyhow::Result<Formats> {
+        let decoding = &self.format.decoding;
+        let mut sides = decoding.open_sides(&self.filters.lines);
+        sides.retain(|side| self.uses_format(*side, sink, queries));
+        let formats = Formats::read(self.connection, &sides)?;
+        decoding.check_messages(&formats)?;
+        Ok(formats)
+    }
+
+    fn uses_format(&self, side: Side, sink: &Sink, queries: &Queries) -> bool {
+        // A key must be found in a script as it is on a terminal.
+        let is_sought = side == Side::Key && sink.key_text.is_some();
+        let is_queried = queries.has_any_output() && queries.reads(side);
+        is_sought
+            || is_queried
+            || self.format.decoding.choose_in_format(side)
+            || self.printed_by() == PrintedBy::All
+    }
+
+    fn stored_search(&self, sink: &Sink, queries: &Queries) -> StoredSearch {
+        let mut sides = self.format.decoding.open_sides(&self.filters.lines);
+        sides.retain(|side| {
+            sink.renderer.selection.searches(*side) && !self.uses_format(*side, sink, queries)
+        });
+        if sides.is_empty() {
+            return StoredSearch::default();
+        }
+        // A mistake stops only the commands that use the formats.
+        let formats = Formats::read(self.connection, &sides).unwrap_or_default();
+        StoredSearch::new(sides, formats, self.printed_by() == PrintedBy::Flags)
     }
 
     /// A decoder for the `files` and `formats`, and for the registry of the user, the brokers or the directory if the output has a use for one.
@@ -365,8 +403,8 @@ impl Setup<'_> {
         output: &mut Output,
     ) -> anyhow::Result<Option<Decoder>> {
         let decoding = &self.format.decoding;
-        let is_useful =
-            self.is_for_people || self.runs_query() || self.registry.is_specified(self.connection);
+        let printed_by = self.printed_by();
+        let is_useful = printed_by != PrintedBy::Flags || queries.has_any_output();
         let registry = if is_useful && !decoding.no_schemas && !files.has_both() {
             self.registry.beside(&formats).for_decoding(self.connection, config, runtime, output)?
         } else {
@@ -382,6 +420,7 @@ impl Setup<'_> {
             flags: decoding.clone(),
             files,
             queries,
+            printed_by,
             has_conditions: !self.filters.conditions.is_empty(),
             prefers_ids: self.registry.has_url_flag(),
             runtime: runtime.handle().clone(),

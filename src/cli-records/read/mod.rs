@@ -45,6 +45,7 @@ pub(crate) mod reverse;
 pub(crate) mod search_flags;
 pub(crate) mod sink;
 pub(crate) mod source;
+mod stored_search;
 pub(crate) mod times;
 pub(crate) mod tombstones;
 pub(crate) mod topics;

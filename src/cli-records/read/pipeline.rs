@@ -93,6 +93,7 @@ impl Pipeline {
 
     /// Returns false if the pipeline is empty and the caller should print `fetched` itself.
     pub(super) fn submit(&mut self, fetched: &Fetched, sink: &Sink) -> bool {
+        sink.stored_search.observe(fetched);
         let needs_sink = || !sink.is_stateless() || sink.has_file_for(&fetched.topic);
         if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || needs_sink()) {
             return false;

@@ -1,7 +1,7 @@
 //! Lets a sink skip the records whose stored bytes show that they cannot match.
 
 use klamm_cli_base::schemas::may_have_schema;
-use klamm_client::{Prefilter, Required};
+use klamm_client::{Fetched, Prefilter, Required};
 use memchr::memmem::Finder;
 
 use super::sink::Sink;
@@ -31,10 +31,11 @@ impl Sink {
         Some(Prefilter { required, margin, is_opaque: self.expects_ids().then_some(may_have_schema) })
     }
 
-    /// Must precede each read of records of `topic`.
-    pub(super) fn suit_prefilter(&mut self, topic: &str) {
+    /// Must precede each read of the records of `fetched`.
+    pub(super) fn prepare_for(&mut self, fetched: &Fetched) {
+        self.stored_search.observe(fetched);
         let prefilter = self.reading.prefilter.take().or(self.resting_prefilter.take());
-        if self.has_file_for(topic) {
+        if self.has_file_for(&fetched.topic) {
             self.resting_prefilter = prefilter;
         } else {
             self.reading.prefilter = prefilter;

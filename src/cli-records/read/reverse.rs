@@ -268,7 +268,7 @@ impl Incoming {
             .take_while(|it| it.header.base_offset.0 < fetched.end);
         self.read_bytes += inside.map(|batch| batch.bytes.len()).sum::<usize>();
         let times_ms = reader.sink.renderer.selection.times_ms();
-        reader.sink.suit_prefilter(&fetched.topic);
+        reader.sink.prepare_for(fetched);
         let read = fetched.read(&mut reader.sink.reading, |batch, record| {
             if times_ms.as_ref().is_none_or(|times_ms| times_ms.contains(&record.timestamp_ms)) {
                 if self.last.len() == 0 {

@@ -23,6 +23,7 @@ use super::cursor_file::CursorFile;
 use super::decoding::Decoder;
 use super::held::{Added, Held};
 use super::rendered::{Lines, Rendered};
+use super::stored_search::StoredSearch;
 use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
 
@@ -48,6 +49,7 @@ pub(crate) struct Sink {
     pub(crate) reading: ReadState,
     /// That of `reading`, while a topic is read to which it does not apply.
     pub(super) resting_prefilter: Option<Prefilter>,
+    pub(super) stored_search: StoredSearch,
     /// `-c`.
     count_max: u64,
     /// `-u`.
@@ -90,6 +92,7 @@ impl Sink {
             decoding_warnings: MessageLimit::default(),
             reading: ReadState::default(),
             resting_prefilter: None,
+            stored_search: StoredSearch::default(),
             count_max,
             is_unbuffered: false,
             tally: None,
@@ -209,7 +212,7 @@ impl Sink {
         let writer = &mut ChunkedWriter::new(output, pause, self.is_unbuffered);
         let tally = self.tally.clone();
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
-        self.suit_prefilter(&fetched.topic);
+        self.prepare_for(fetched);
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
             let record = LogRecord::of(fetched, batch, record);
@@ -239,7 +242,7 @@ impl Sink {
         if self.count_max == u64::MAX {
             return Ok(position);
         }
-        self.suit_prefilter(&fetched.topic);
+        self.prepare_for(fetched);
         let Self { renderer: Renderer { selection, .. }, reading, decoder, .. } = self;
         // Restored below, because printing counts these records again.
         let skipped = selection.conditions.skipped.clone();
@@ -269,7 +272,7 @@ impl Sink {
         output: &mut Output,
     ) -> Result<Added, PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, false);
-        self.suit_prefilter(&fetched.topic);
+        self.prepare_for(fetched);
         let mut reading = std::mem::take(&mut self.reading);
         let audits_all = self.tally.is_some() && held.keeps_all();
         let times_ms = if audits_all { None } else { self.renderer.selection.times_ms() };
@@ -289,7 +292,7 @@ impl Sink {
         let writer = &mut ChunkedWriter::new(output, None, false);
         let times_ms = self.selectable_ms();
         let mut lines = Lines::default();
-        self.suit_prefilter(&fetched.topic);
+        self.prepare_for(fetched);
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
             let in_log = LogRecord::of(fetched, batch, record);
@@ -493,7 +496,7 @@ impl Sink {
 
     /// As far as it can be decoded.
     pub(crate) fn decoded(&mut self, record: LogRecord<'_>) -> Decoded {
-        decode(&mut self.decoder, record).ok().and_then(Result::ok).unwrap_or_default()
+        self.decoder.as_mut().map(|decoder| decoder.decode_what_fits(record)).unwrap_or_default()
     }
 
     #[inline]
@@ -513,7 +516,7 @@ impl Sink {
         let Some(decoder) = self.decoder.as_mut().filter(|it| it.applies_to(only_key)) else {
             return Ok(false);
         };
-        // A key that does not fit the user's file is reported. Any other may just be plain.
+        // A key that does not fit a file is reported. Any other may just be plain.
         let decoded = if decoder.has_file(record.topic, Side::Key) {
             self.decode(only_key, writer)?
         } else {
@@ -575,7 +578,7 @@ impl Sink {
                  bytes"
             ));
         }
-        Ok(Some(Decoded::default()))
+        Ok(Some(decoder.decode_key(record)))
     }
 
     /// Reports and skips a record whose error concerns only itself. Any other error is fatal, as it would recur.

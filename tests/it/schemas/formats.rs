@@ -61,6 +61,9 @@ fn every_query_reads_each_topic_by_its_own_format() {
         ("consume ^prod -e --csv", format!("id,who\n{}", each("7,anna\n"))),
         ("consume ^prod -e --columns who,.id+1", format!("who,id+1\n{}", each("anna,8\n"))),
         ("tail ^prod -e --where '.id == 7' -f '%t\\n'", each("TOPIC\n")),
+        ("tail ^prod -e -f '%s{.who}\\n'", each("anna\n")),
+        ("get ^prod k -f '%k{.who}%s{.who}\\n'", each("anna\n")),
+        ("dump-segment ^prod -f '%s{.who}\\n'", each("anna\n")),
         ("count ^prod --by .who --sum .id", "anna\t4\t28\n".to_owned()),
         ("count ^prod --grep '\"who\"'", "3\n".to_owned()),
         ("get ^prod k --jq .who", each("anna\n")),
@@ -140,12 +143,128 @@ fn a_key_is_sought_by_the_format_of_each_topic() {
     let project = Project::with_formats();
     project.pipe("42|1.5", "produce counts -K | --key-schema long --schema double").succeeded();
     project.pipe("42|text\nanna|name", "produce cuts -K |").succeeded();
-    assert_eq!(project.quietly("get counts 42 -f %s{hex}"), "3ff8000000000000");
+    for command in ["get counts 42", "get counts 42 --all", "get counts --table"] {
+        let stored = project.quietly(&format!("{command} -f '%k{{hex}} %s{{hex}}'"));
+        assert_eq!(stored, "000000000000002a 3ff8000000000000", "{command}");
+        assert_eq!(
+            project.quietly(&format!("{command} --json")),
+            project.quietly("consume counts -e --json")
+        );
+        assert_eq!(project.quietly(&format!("{command} -K : --schemas auto")), "42:1.5\n");
+    }
     assert_eq!(project.quietly("get counts 000000000000002a --key-encoding hex --jq ."), "1.5\n");
     assert_eq!(project.quietly("get c*ts 42 -f '%t '"), "counts cuts ");
     assert_eq!(project.quietly("get c*ts anna"), "name\n");
     assert!(project.run("get counts anna").failed(2).contains("line 5: topic.counts.key-schema"));
     assert_eq!(project.run("erase counts --key 42").succeeded(), "counts-0 offset 0\n");
+}
+
+#[test]
+fn a_format_string_queries_decoded_records_and_a_search_of_stored_bytes_says_so() {
+    let project = Project::with_formats();
+    let server =
+        Server::at(&project.0.path().join("data"), &["--listen", "127.0.0.1:0", "--registry", "127.0.0.1:0"]);
+    let url = server.registry_url();
+    project.run(&format!("schemas register ids-value order.proto --schemas {url}")).succeeded();
+    project
+        .pipe(ANNA, &format!("produce ids --schema ids-value -b {} --schemas {url}", server.address()))
+        .succeeded();
+    drop(server);
+    for (topic, stored) in [("prod-orders", "08071204616e6e61"), ("ids", "00000000010008071204616e6e61")] {
+        for command in ["consume -e", "tail -e", "dump-segment"] {
+            let printed = project.quietly(&format!("{command} {topic} -f '%s{{.who}} %s{{hex}}'"));
+            assert_eq!(printed, format!("anna {stored}"), "{command}");
+        }
+        for command in ["consume -e", "consume --reverse", "tail -e"] {
+            let line = format!("{command} {topic} prod-sales --grep '\"who\":'");
+            let searched = project.run(&line);
+            assert_eq!(
+                (searched.succeeded().as_str(), searched.err.matches("'--schemas auto'").count()),
+                ("", 1)
+            );
+            assert_eq!(project.quietly(&format!("{line} --schemas auto")), ANNA.repeat(2));
+            assert_eq!(project.quietly(&format!("{line} -f %s{{.id}}")), "77");
+            assert_eq!(project.quietly(&format!("{line} --no-schemas")), "");
+        }
+    }
+    assert!(project.run("consume ids -e --grep who").err.contains("the stored bytes of ids"));
+    project.quietly("consume prod-app prod-json -e --grep anna");
+    project.quietly("consume prod-orders -e --grep k:x");
+}
+
+#[test]
+fn a_part_that_nothing_reads_spoils_no_record() {
+    let project = Project::new();
+    project.pipe("abc:5\nde:6", "produce keys -K : --schema long").succeeded();
+    project.pipe("7:abc\n8:de", "produce values -K : --key-schema long").succeeded();
+    project.write(FILE, "topic.*.schema=long\ntopic.*.key-schema=long");
+    for (line, expected) in [
+        ("count keys --sum .", "2\t11\n"),
+        ("count keys --sum . --key-schema long", "2\t11\n"),
+        ("consume keys -e -K : --schemas auto", "abc:5\nde:6\n"),
+        ("erase keys --where '. == 6'", "keys-0 offset 1\n"),
+    ] {
+        let output = project.run(line);
+        assert_eq!(
+            (output.succeeded().as_str(), output.err.matches("taken as bytes").count()),
+            (expected, 1)
+        );
+    }
+    assert!(project.on_terminal("tail keys -e").succeeded().contains("abc 5"));
+    assert!(project.on_terminal("tail values -e").succeeded().contains("7 abc"));
+    for line in ["erase keys --key 5", "erase keys --where '$key == \"5\"'", "erase keys --grep k:5"] {
+        assert!(project.run(line).failed(1).contains("cannot read 2 records"), "{line}");
+    }
+    project.run("count keys --by '$key' --key-schema long").failed(1);
+
+    for flags in ["", "--schema long"] {
+        for (line, expected) in [
+            ("count values --sum '$size'", "2\t21\n"),
+            ("count values --grep k:7", "1\n"),
+            ("consume values -e --columns '$key'", "key\n7\n8\n"),
+            ("dump-segment values --where '$offset == 1' -f %k", "8"),
+            ("erase values --where '$offset == 1'", "values-0 offset 1\n"),
+            ("erase values --where '$key == \"7\"'", "values-0 offset 0\n"),
+        ] {
+            assert_eq!(project.run(&format!("{line} {flags}")).succeeded(), expected, "{line} {flags}");
+        }
+        for line in ["count values --by '$type'", "consume values -e --where '$offset == 1'"] {
+            project.run(&format!("{line} {flags}")).failed(1);
+        }
+    }
+}
+
+#[test]
+fn a_message_flag_chooses_from_the_formats_file_and_warnings_name_what_has_chosen() {
+    let project = Project::new();
+    project.write("two.proto", "syntax = 'proto3'; message A { string a = 2; } message B { int64 b = 1; }");
+    project
+        .pipe(r#"{"id":7}|{"id":8}"#, "produce t -K | --key-schema ./order.proto --schema ./order.proto")
+        .succeeded();
+    project.pipe("text", "produce plain").succeeded();
+    project.write(FILE, "topic.t*.schema=../two.proto\ntopic.t.message=A\ntopic.t.key-schema=../two.proto");
+    assert_eq!(project.quietly("count t --by '$type' --message B --key-message B"), "B\t1\n");
+    for command in ["consume t -e", "dump-segment t"] {
+        let printed = project.quietly(&format!("{command} -f %k%s --message B --key-message B"));
+        assert_eq!(printed, r#"{"b":7}{"b":8}"#);
+    }
+    assert!(project.run("consume t -e --message C").failed(2).contains("'--message C'"));
+    assert!(project.run("consume plain -e --message A").failed(2).contains("needs '--schema FILE'"));
+    assert!(project.run("consume t -e --message A").err.contains("check '--message'"));
+    let warning = project.run("count t --by .a --key-message B").err;
+    assert!(
+        warning.contains("check topic.t.message, or update the file (data/formats.properties: line 2)"),
+        "{warning}"
+    );
+}
+
+#[test]
+fn programs_get_the_stored_bytes() {
+    let project = Project::with_formats();
+    project.run("pipe prod-orders copy -g g -e -- cat").succeeded();
+    assert_eq!(project.hex("copy"), project.hex("prod-orders"));
+    let worked = project.run("work prod-orders -g jobs -e -- cat").succeeded();
+    assert_eq!(worked.trim_end().as_bytes(), ANNA_PROTOBUF);
 }
 
 #[test]
@@ -237,6 +356,7 @@ fn a_mistake_is_named_with_its_line_and_stops_only_who_needs_the_format() {
             "unknown property topic.prod-app.shema; did you mean topic.prod-app.schema?",
         ),
         ("topic.prod-app.key.schema=long", "topic.prod-app.key.schema: write topic.prod-app.key-schema"),
+        ("topic.^prod-(?:n|x).schema=long", "the key ends after \"topic.^prod-(?\", since a colon"),
         ("topic.^prod(.parse=json", "topic.^prod(.parse: not a regular expression: unclosed group"),
         ("topic.prod-app.parse=nginx", "topic.prod-app.parse: expected json, combined"),
         (

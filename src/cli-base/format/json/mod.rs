@@ -420,6 +420,7 @@ mod tests {
             is_decoded: (false, false),
             schemas: [None; 2],
             with_decimals: [None; 2],
+            queried: [None; 2],
             topic: "t",
             partition: 2,
             offset: 7,

@@ -76,5 +76,5 @@ fn schema_file(selected: Result<Document, Unusable>, remedy: &str) -> anyhow::Re
     })?;
     let name = document.type_name(&document.root).into();
     let avro = AvroType { document, names: TypeNames::default(), fingerprint: OnceLock::new() };
-    Ok(SchemaFile { content: Content::Avro(Arc::new(avro)), name })
+    Ok(SchemaFile::new(Content::Avro(Arc::new(avro)), name))
 }

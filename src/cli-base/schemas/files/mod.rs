@@ -18,6 +18,7 @@ use self::sources::{AVRO, Depth, PROTOBUF, has_extension};
 use super::on_deep_stack;
 use super::queries::Queries;
 use super::side::Side;
+use super::source::{FormatSource, worded_for};
 use crate::exit::{bad_file, usage};
 use crate::output::warn_directly;
 
@@ -27,6 +28,8 @@ pub struct SchemaFile {
     pub(super) content: Content,
     /// The type's full name. For several messages, their path.
     pub(super) name: Arc<str>,
+    /// `None` if a flag names the file.
+    pub(super) source: Option<Arc<FormatSource>>,
 }
 
 #[derive(Clone)]
@@ -39,16 +42,39 @@ pub(super) enum Content {
 }
 
 impl SchemaFile {
+    fn new(content: Content, name: Arc<str>) -> Self {
+        Self { content, name, source: None }
+    }
+
     /// `message` is the name of the type. It may be omitted if there is only one, and for reading Protobuf.
     pub fn load(side: Side, path: &Path, message: Option<&str>) -> anyhow::Result<Self> {
-        let request = Request { side, path, message };
+        Self::read(Request { side, path, message }, None)
+    }
+
+    /// Like [`Self::load`], for a topic's format.
+    pub(super) fn of_format(
+        source: &FormatSource,
+        path: &Path,
+        message: Option<&str>,
+    ) -> anyhow::Result<Self> {
+        let file = Self::read(Request { side: source.side, path, message }, Some(source))?;
+        Ok(Self { source: Some(Arc::new(source.clone())), ..file })
+    }
+
+    /// See [`worded_for`].
+    pub(super) fn worded(&self, text: String) -> String {
+        worded_for(self.source.as_deref(), text)
+    }
+
+    fn read(request: Request<'_>, source: Option<&FormatSource>) -> anyhow::Result<Self> {
+        let path = request.path;
         if let Some(number) = path.to_str().and_then(Number::named) {
             return of_number(request, number);
         }
         let metadata = path.metadata().map_err(|error| absence(request, &error))?;
         on_deep_stack(|| {
             if metadata.is_dir() {
-                of_folder(request)
+                of_folder(request, source)
             } else if has_extension(path, PROTOBUF) {
                 protobuf::of_source(request)
             } else if has_extension(path, AVRO) {
@@ -82,7 +108,7 @@ fn of_number(request: Request<'_>, number: Number) -> anyhow::Result<SchemaFile>
             "{request} is a number, and has no types; omit '{flag}', or write ./{path} for a file"
         )));
     }
-    Ok(SchemaFile { content: Content::Number(number), name: number.name().into() })
+    Ok(SchemaFile::new(Content::Number(number), number.name().into()))
 }
 
 /// Whether `path` is named like a `.proto` or `.avsc` file.
@@ -90,7 +116,7 @@ pub fn has_source_extension(path: &Path) -> bool {
     has_extension(path, PROTOBUF) || has_extension(path, AVRO)
 }
 
-fn of_folder(request: Request<'_>) -> anyhow::Result<SchemaFile> {
+fn of_folder(request: Request<'_>, source: Option<&FormatSource>) -> anyhow::Result<SchemaFile> {
     let found = sources::find(request.path, Depth::Any)?;
     let with = |extension| Vec::from_iter(found.iter().filter(|it| has_extension(it, extension)).cloned());
     let (protos, avscs) = (with(PROTOBUF), with(AVRO));
@@ -102,9 +128,9 @@ fn of_folder(request: Request<'_>) -> anyhow::Result<SchemaFile> {
     }
     let loaded = protobuf::of_folder(request, &protos);
     if loaded.is_err() && !avscs.is_empty() {
-        warn_directly(format_args!(
-            "{request}: .avsc files are ignored beside .proto files; for Avro, name the file itself"
-        ));
+        let text =
+            format!("{request}: .avsc files are ignored beside .proto files; for Avro, name the file itself");
+        warn_directly(worded_for(source, text));
     }
     loaded
 }

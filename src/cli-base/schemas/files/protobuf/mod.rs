@@ -154,15 +154,13 @@ impl Gathered {
             _ => own.choose(request).or_else(|error| all.choose(request).map_err(|_| error)),
         };
         match name {
-            Ok(name) => {
-                Ok(SchemaFile { content: Content::Message(Arc::new(self.link(name)?)), name: name.into() })
-            }
+            Ok(name) => Ok(SchemaFile::new(Content::Message(Arc::new(self.link(name)?)), name.into())),
             Err(refusal) if request.message.is_none() && !own.top_level.is_empty() => {
                 let messages = Messages::new(self, own, refusal.to_string());
-                Ok(SchemaFile {
-                    content: Content::Messages(Arc::new(messages)),
-                    name: request.path.to_string_lossy().into(),
-                })
+                Ok(SchemaFile::new(
+                    Content::Messages(Arc::new(messages)),
+                    request.path.to_string_lossy().into(),
+                ))
             }
             Err(error) => Err(error),
         }
