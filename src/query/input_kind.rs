@@ -15,52 +15,55 @@ pub(crate) enum InputKind {
     Members,
 }
 
-/// The kind of input without which `term` has no result.
-pub(crate) fn needed_by(term: &Term<'_>) -> Option<InputKind> {
-    match term {
-        Term::Path(start, path) if matches!(**start, Term::Id) => match path.0.first()? {
-            (Part::Index(key), Opt::Essential) => needed_by_key(key),
-            (Part::Range(None, None), Opt::Essential) => Some(InputKind::Members),
-            _ => None,
-        },
-        Term::Path(inner, _) | Term::Arr(Some(inner)) | Term::Neg(inner) => needed_by(inner),
-        Term::BinOp(left, operator, right) => {
-            let right_gets_input = match operator {
-                BinaryOp::Pipe(None) => matches!(**left, Term::Id | Term::Call("select", _)),
-                BinaryOp::Pipe(Some(_)) | BinaryOp::Math(_) | BinaryOp::Cmp(_) => true,
+impl InputKind {
+    /// Whether `term` has no result for another kind of input. It may need both kinds.
+    pub(crate) fn is_needed_by(self, term: &Term<'_>) -> bool {
+        let needs = |inner: &Term<'_>| self.is_needed_by(inner);
+        match term {
+            Term::Path(start, path) if matches!(**start, Term::Id) => match path.0.first() {
+                Some((Part::Index(key), Opt::Essential)) => self.is_needed_by_key(key),
+                Some((Part::Range(None, None), Opt::Essential)) => self == Self::Members,
                 _ => false,
-            };
-            needed_by(left).or_else(|| right_gets_input.then(|| needed_by(right))?)
+            },
+            Term::Path(inner, _) | Term::Arr(Some(inner)) | Term::Neg(inner) => needs(inner),
+            Term::BinOp(left, operator, right) => {
+                let right_gets_input = match operator {
+                    BinaryOp::Pipe(None) => matches!(**left, Term::Id | Term::Call("select", _)),
+                    BinaryOp::Pipe(Some(_)) | BinaryOp::Math(_) | BinaryOp::Cmp(_) => true,
+                    _ => false,
+                };
+                needs(left) || (right_gets_input && needs(right))
+            }
+            Term::IfThenElse(branches, _) => branches.first().is_some_and(|(condition, _)| needs(condition)),
+            Term::Obj(members) => members
+                .iter()
+                .any(|(key, value)| value.as_ref().map_or_else(|| self.is_needed_by_key(key), needs)),
+            Term::Str(_, parts) => {
+                parts.iter().any(|part| matches!(part, StrPart::Term(inner) if needs(inner)))
+            }
+            Term::Call(name, arguments) => self.is_needed_by_call(name, arguments),
+            _ => false,
         }
-        Term::IfThenElse(branches, _) => needed_by(&branches.first()?.0),
-        Term::Obj(members) => members
-            .iter()
-            .find_map(|(key, value)| value.as_ref().map_or_else(|| needed_by_key(key), needed_by)),
-        Term::Str(_, parts) => parts
-            .iter()
-            .find_map(|part| if let StrPart::Term(inner) = part { needed_by(inner) } else { None }),
-        Term::Call(name, arguments) => needed_by_call(name, arguments),
-        _ => None,
     }
-}
 
-fn needed_by_key(key: &Term<'_>) -> Option<InputKind> {
-    constant_string(key).map(|_| InputKind::Members)
-}
+    fn is_needed_by_key(self, key: &Term<'_>) -> bool {
+        self == Self::Members && constant_string(key).is_some()
+    }
 
-fn needed_by_call(name: &str, arguments: &[Term<'_>]) -> Option<InputKind> {
-    match (name, arguments) {
-        ("select" | "del" | "pick" | "path" | "first", [inner]) => needed_by(inner),
-        ("has", [key]) => needed_by_key(key),
-        ("keys" | "keys_unsorted" | "to_entries", []) | ("map" | "map_values" | "with_entries", [_]) => {
-            Some(InputKind::Members)
+    fn is_needed_by_call(self, name: &str, arguments: &[Term<'_>]) -> bool {
+        match (name, arguments) {
+            ("select" | "del" | "pick" | "path" | "first", [inner]) => self.is_needed_by(inner),
+            ("has", [key]) => self.is_needed_by_key(key),
+            ("keys" | "keys_unsorted" | "to_entries", []) | ("map" | "map_values" | "with_entries", [_]) => {
+                self == Self::Members
+            }
+            ("fromjson" | "ascii_downcase" | "ascii_upcase", [])
+            | ("startswith" | "endswith", [_])
+            | ("test" | "match" | "capture" | "scan" | "split" | "splits" | "sub" | "gsub", [_, ..]) => {
+                self == Self::String
+            }
+            _ => false,
         }
-        ("fromjson" | "ascii_downcase" | "ascii_upcase", [])
-        | ("startswith" | "endswith", [_])
-        | ("test" | "match" | "capture" | "scan" | "split" | "splits" | "sub" | "gsub", [_, ..]) => {
-            Some(InputKind::String)
-        }
-        _ => None,
     }
 }
 
@@ -70,7 +73,7 @@ mod tests {
 
     #[test]
     fn only_what_a_query_does_in_any_case_counts() {
-        let members = [".a != 1", "del(.a)", "select(test(\"x\")) | .a = 1", "{a}", "\"\\(.a)\"", "1 < .[]"];
+        let members = [".a != 1", "del(.a)", ".a = 1", "{a}", "\"\\(.a)\"", "1 < .[]"];
         let strings = ["gsub(\"a\"; \"b\")", "split(\" \")[0]", "if test(\"a\") then 1 else 2 end"];
         let either = [
             ".[1:9]",
@@ -82,11 +85,17 @@ mod tests {
             "if type == \"string\" then . else .a end",
             "def keys: 1; keys",
         ];
-        for (queries, expected) in
-            [(&members[..], Some(InputKind::Members)), (&strings, Some(InputKind::String)), (&either, None)]
-        {
+        let both = ["select(test(\"x\")) | del(.a)"];
+        for (queries, expected) in [
+            (&members[..], [true, false]),
+            (&strings, [false, true]),
+            (&either, [false; 2]),
+            (&both, [true; 2]),
+        ] {
             for query in queries {
-                assert_eq!(needed_by(&crate::compile::parse(query).unwrap()), expected, "{query}");
+                let term = crate::compile::parse(query).unwrap();
+                let needed = [InputKind::Members, InputKind::String].map(|kind| kind.is_needed_by(&term));
+                assert_eq!(needed, expected, "{query}");
             }
         }
     }

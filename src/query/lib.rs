@@ -225,7 +225,9 @@ pub struct Query {
     selection: Option<Arc<Self>>,
     /// The members that a [`LineFormat`] must have: those of a query that reads the value only by paths.
     required_names: Vec<String>,
-    needed_input: Option<InputKind>,
+    /// See [`InputKind::is_needed_by`].
+    needs_members: bool,
+    needs_string: bool,
     /// See [`within_budget`].
     was_long: Arc<AtomicBool>,
     /// The variable that is the whole query.
@@ -310,7 +312,8 @@ impl Query {
             tests_assignment: mistakes::tests_assignment(&term),
             has_empty_search: mistakes::has_empty_search(&mut term),
             field_paths: field_paths::of(&term).into(),
-            needed_input: input_kind::needed_by(&term),
+            needs_members: InputKind::Members.is_needed_by(&term),
+            needs_string: InputKind::String.is_needed_by(&term),
             aggregates: syntax::aggregates(&mut term),
             required_names: FastPath::of(&mut term, Within::Operators)
                 .map(FastPath::into_names)
@@ -334,7 +337,8 @@ impl Query {
             program,
             selection: condition.map(|condition| Self::of_term(text, condition)).transpose()?.map(Arc::new),
             required_names: Vec::new(),
-            needed_input: None,
+            needs_members: false,
+            needs_string: false,
             was_long: Arc::default(),
             only_variable,
             tests_assignment: false,
@@ -363,14 +367,13 @@ impl Query {
     /// The end of a sentence about `format`, if the query cannot work on the kind of value that it makes of a line.
     fn wrong_input_in(&self, format: &LineFormat) -> Option<&'static str> {
         if matches!(format, LineFormat::Raw) {
-            let needs_members =
-                self.needed_input == Some(InputKind::Members) || !self.required_names.is_empty();
+            let needs_members = self.needs_members || !self.required_names.is_empty();
             return needs_members.then_some(
                 "gives every query each line as a string, which has no fields; omit '-R' for JSON lines, or write a \
                  field as '(try fromjson.FIELD catch null)'",
             );
         }
-        (self.needed_input == Some(InputKind::String)).then_some(
+        self.needs_string.then_some(
             "gives every query the fields of each line, but this one needs a string; begin it with a field, as in \
              '.FIELD | …', or use '-R' for the whole line",
         )
