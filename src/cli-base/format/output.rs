@@ -272,13 +272,13 @@ impl OutputFormat {
         for step in &self.steps {
             match step {
                 Step::Field(field) if let Some(side) = field.text.side() => {
-                    queries.add_output(&field.query, side)
+                    queries.add_output(&field.query, side);
                 }
                 Step::Text(Text::Key, _) | Step::Number(Number::KeyLength, _) => {
-                    queries.add_printed(Side::Key)
+                    queries.add_printed(Side::Key);
                 }
                 Step::Text(Text::Value, _) | Step::Number(Number::ValueLength, _) => {
-                    queries.add_printed(Side::Value)
+                    queries.add_printed(Side::Value);
                 }
                 _ => {}
             }

@@ -273,7 +273,7 @@ impl Args {
             has_conditions: !conditions.is_empty(),
             open_sides,
         };
-        Schemas::new(flags, queries, output)
+        Schemas::new(flags, &queries, output)
     }
 
     fn offset_flag(&self, now_ms: i64) -> anyhow::Result<Option<OffsetFlag>> {

@@ -120,7 +120,7 @@ impl Schemas {
     /// `None` if nothing is to be decoded.
     pub(super) fn new(
         flags: SchemaFlags<'_>,
-        queries: Queries,
+        queries: &Queries,
         output: &mut Output,
     ) -> anyhow::Result<Option<Self>> {
         let SchemaFlags { registry, decoding, has_conditions, .. } = flags;
@@ -142,7 +142,7 @@ impl Schemas {
             runtime: runtime.handle().clone(),
         })?;
         let directories =
-            if uses_directories { Some(Directories::new(flags, &queries, output)?) } else { None };
+            if uses_directories { Some(Directories::new(flags, queries, output)?) } else { None };
         Ok(Some(Self { decoders, directories, is_on: false, _runtime: runtime }))
     }
 
