@@ -53,6 +53,8 @@ pub struct World {
     is_in_doubt: bool,
     /// Whether the host or the volume has changed since the last run.
     has_moved: bool,
+    /// A first run has left out rotated files, whose lines it does not count.
+    has_left_out: bool,
 }
 
 impl World {
@@ -86,6 +88,7 @@ impl World {
                 Scheme::CopyTruncate | Scheme::CopyTruncateCompressed | Scheme::NumbersStreamed
             ) && voice != Voice::Unique,
             has_moved: false,
+            has_left_out: false,
         }
     }
 
@@ -343,6 +346,9 @@ impl World {
         if output.code != 0 && !(is_explained && self.is_in_doubt) {
             return Err(Violation::new("the shipper fails without a reason", &output));
         }
+        self.has_left_out |= output.stderr.contains("leaves out");
+        // With a new host and new inodes, `-o end` cannot tell this from another machine's first run.
+        let begins_again = self.host > 0 && output.stderr.contains("this first run skips");
         let count = self.files.len();
         for (index, file) in self.files.iter_mut().enumerate() {
             let is_named = |path: &String| {
@@ -351,7 +357,7 @@ impl World {
             // A file that cannot be found is named as it was last seen, and a first run names only its newest.
             let is_missed = !file.is_shipped
                 && ["are lost", "were not sent", "leaves out"].iter().any(|it| output.stderr.contains(it));
-            file.named += usize::from(is_missed || file.path.as_ref().is_some_and(is_named));
+            file.named += usize::from(is_missed || begins_again || file.path.as_ref().is_some_and(is_named));
             file.is_shipped = index + 1 < count;
         }
         let suggested = output.stderr.split("; add '").nth(1).and_then(|rest| rest.split('\'').next());
@@ -368,7 +374,8 @@ impl World {
         if failures.is_empty() {
             return Ok(output);
         }
-        let is_wrong = |message: &&str| !message.contains(":3: ") || message.contains("line 2");
+        let has_number = |message: &str| message.contains(":3: ") || self.has_left_out;
+        let is_wrong = |message: &&str| !has_number(message) || message.contains("line 2");
         if output.code != 1 || failures.iter().any(is_wrong) {
             return Err(Violation::new("a failure of the program is not reported as it should be", &output));
         }
