@@ -95,13 +95,12 @@ impl Selector for Run<'_> {
             return Ok(Some(false));
         }
         let in_log = self.in_log(batch, record);
-        // No schema could change that.
-        if self.sink.renderer.selection.rejects_metadata(in_log) {
-            return Ok(Some(false));
-        }
         let is_selected = self.sink.test(in_log)?;
-        let is_doubtful =
-            !self.schema_doubts.sides.is_empty() && may_have_schema(record) && self.may_have_missed(in_log);
+        // No schema could change what the metadata rejects.
+        let is_doubtful = !self.schema_doubts.sides.is_empty()
+            && may_have_schema(record)
+            && !self.sink.renderer.selection.rejects_metadata(in_log)
+            && self.may_have_missed(in_log);
         if is_doubtful && is_selected == Some(false) {
             return Ok(None);
         }
