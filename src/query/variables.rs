@@ -58,6 +58,15 @@ pub struct Origin<'a> {
     pub lines: Option<&'a LineFormat>,
 }
 
+impl Origin<'_> {
+    /// `key` and `value` are as they are stored.
+    #[inline]
+    pub fn of_stored(key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+        let stored_bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
+        Self { stored_bytes, ..Self::default() }
+    }
+}
+
 /// Whether there is a variable of this name, which is given without its `$`.
 pub fn is_variable(word: &str) -> bool {
     VARIABLES.iter().any(|(name, _)| name[1..] == *word)

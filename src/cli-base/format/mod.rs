@@ -112,13 +112,8 @@ impl<'a> RecordView<'a> {
 /// `record` is as it is stored.
 #[inline]
 pub(crate) fn origin(batch: &BatchHeader, record: &RecordRef<'_>) -> Origin<'static> {
-    let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
-    Origin {
-        stored_bytes: length(record.key) + length(record.value),
-        producer_id: Some(batch.producer_id.0).filter(|id| *id >= 0),
-        value_type: None,
-        lines: None,
-    }
+    let producer_id = Some(batch.producer_id.0).filter(|id| *id >= 0);
+    Origin { producer_id, ..Origin::of_stored(record.key, record.value) }
 }
 
 /// Fields of the record's batch.

@@ -250,7 +250,6 @@ impl LineFilter {
     ) -> Input<'a> {
         let key = line.key.as_deref().or(self.fixed.key.as_deref());
         let value = line.value.as_deref();
-        let stored_bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
         Input {
             topic: self.topic.as_deref().or(line.topic.as_deref()).unwrap_or_default(),
             partition: self.fixed.partition.or(line.partition).unwrap_or(-1),
@@ -260,7 +259,7 @@ impl LineFilter {
             value,
             with_numbers: None,
             headers,
-            origin: Origin { stored_bytes, ..Origin::default() },
+            origin: Origin::of_stored(key, value),
         }
     }
 
