@@ -33,7 +33,7 @@ impl std::fmt::Display for Printed {
 const CLASS_ENDINGS: [&str; 4] = ["Deserializer", "Serializer", "Serde", "Decoder"];
 
 impl Number {
-    pub const ALL: [Self; 5] = [Self::Short, Self::Integer, Self::Long, Self::Float, Self::Double];
+    const ALL: [Self; 5] = [Self::Short, Self::Integer, Self::Long, Self::Float, Self::Double];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -43,6 +43,11 @@ impl Number {
             Self::Float => "float",
             Self::Double => "double",
         }
+    }
+
+    /// All names, for a message.
+    pub fn names() -> String {
+        Self::ALL.map(Self::name).join(", ")
     }
 
     /// By its name, or by that of one of Kafka's classes, with or without the package.

@@ -296,7 +296,7 @@ fn load(source: &FormatSource, message: Option<&str>) -> anyhow::Result<SchemaFi
 
 fn check_path(path: &Path) -> Result<(), String> {
     let found = path.metadata().map_err(|error| {
-        let numbers = Number::ALL.map(Number::name).join(", ");
+        let numbers = Number::names();
         format!("{error}; expected a .proto or .avsc file, a folder, a descriptor set, or one of {numbers}")
     })?;
     if found.is_file() || found.is_dir() { Ok(()) } else { Err("not a regular file".to_owned()) }

@@ -45,7 +45,7 @@ impl std::str::FromStr for DecoderClass {
             "string" => Ok(Self::Text),
             "hex" | "default" | "bytes" => Ok(Self::Hex),
             stem => Number::named(stem).or(Number::named(name)).map(Self::Number).ok_or_else(|| {
-                let numbers = Number::ALL.map(Number::name).join(", ");
+                let numbers = Number::names();
                 format!("klamm supports StringDecoder, IntegerDecoder, LongDecoder, hex and {numbers}; it loads no Java classes")
             }),
         }

@@ -146,6 +146,6 @@ fn absence(request: Request<'_>, error: &std::io::Error) -> anyhow::Error {
     }
     usage(format!(
         "{request}: {error}; records with a schema ID need no subject, only '--schemas URL', and Kafka's numbers are {}",
-        Number::ALL.map(Number::name).join(", ")
+        Number::names()
     ))
 }
