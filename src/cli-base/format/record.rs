@@ -4,7 +4,7 @@ use super::output::{FormatError, OutputFormat};
 use super::terminal::{escape_from, escape_json};
 use super::{JSON, RecordView, has_no_verb, json};
 use crate::exit::usage;
-use crate::schemas::{Queries, Side};
+use crate::schemas::Queries;
 
 #[derive(Debug, Clone)]
 pub enum RecordFormat {
@@ -38,7 +38,7 @@ impl RecordFormat {
     pub fn add_queries(&self, queries: &mut Queries) {
         match self {
             Self::Format(format) => format.add_queries(queries),
-            Self::Json { .. } => Side::BOTH.into_iter().for_each(|side| queries.add_printed(side)),
+            Self::Json { .. } => queries.add_printed_record(),
         }
     }
 

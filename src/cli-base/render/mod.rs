@@ -125,7 +125,7 @@ impl Renderer {
             Layout::Csv { table, .. } => table.add_queries(&mut queries),
             Layout::Counter(counter) => counter.add_queries(&mut queries),
             Layout::Value(_) => queries.add_printed(Side::Value),
-            Layout::View(_) => Side::BOTH.into_iter().for_each(|side| queries.add_printed(side)),
+            Layout::View(_) => queries.add_printed_record(),
             Layout::Nothing => {}
         }
         queries

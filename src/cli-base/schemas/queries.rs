@@ -29,6 +29,10 @@ impl Queries {
         self.is_printed[side as usize] = true;
     }
 
+    pub fn add_printed_record(&mut self) {
+        self.is_printed = [true; 2];
+    }
+
     pub fn reads(&self, side: Side) -> bool {
         self.is_read[side as usize]
     }

@@ -258,7 +258,7 @@ impl Args {
         let mut queries = conditions.queries();
         match &self.format {
             Some(format) => RecordFormat::compile(format, "format", false)?.add_queries(&mut queries),
-            None => Side::BOTH.into_iter().for_each(|side| queries.add_printed(side)),
+            None => queries.add_printed_record(),
         }
         let mut open_sides = self.decoding.open_sides(&self.lines);
         open_sides.retain(|side| match side {

@@ -325,7 +325,7 @@ impl Setup<'_> {
     ) -> anyhow::Result<Exit> {
         let mut queries = sink.renderer.queries();
         if self.is_for_people {
-            Side::BOTH.into_iter().for_each(|side| queries.add_printed(side));
+            queries.add_printed_record();
         }
         // A usage error comes before any connection.
         sink.files.check(&queries)?;
