@@ -72,7 +72,7 @@ impl Cluster {
     /// [`crate::ClientOptions::api_timeout`] keep their error in the response.
     pub(super) async fn change_topics<R: TopicChange>(
         &self,
-        request: impl Fn(i16) -> R,
+        request: impl Fn(i16) -> R + Sync,
     ) -> Result<Changed<R::Response>, ClientError> {
         let deadline = self.clock().elapsed() + self.options().api_timeout;
         let first = self.request::<R, R>(Destination::Controller, i16::MAX, &request).await;

@@ -171,9 +171,9 @@ impl Coordinator {
     /// other error is returned as `Ok`.
     pub async fn call<R: Request>(
         &self,
-        request: impl Fn(i16) -> R,
+        request: impl Fn(i16) -> R + Sync,
         version_max: i16,
-        code: impl Fn(&R::Response) -> i16,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Result<R::Response, ClientError> {
         self.attempts(request, version_max, code).await.outcome
     }
@@ -181,9 +181,9 @@ impl Coordinator {
     /// Like [`Self::call`], for a caller that needs to know whether a failed attempt may have been applied.
     pub(crate) async fn attempts<R: Request>(
         &self,
-        request: impl Fn(i16) -> R,
+        request: impl Fn(i16) -> R + Sync,
         version_max: i16,
-        code: impl Fn(&R::Response) -> i16,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Attempts<R::Response> {
         let passing_error =
             |response: &R::Response| Some(ErrorCode::from_wire(code(response))).filter(may_pass);
@@ -201,9 +201,9 @@ impl Coordinator {
     pub(crate) async fn call_about<R: Request>(
         &self,
         partitions: &[(&str, i32, Uuid)],
-        request: impl Fn(i16) -> R,
+        request: impl Fn(i16) -> R + Sync,
         version_max: i16,
-        code: impl Fn(&R::Response) -> i16,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Result<R::Response, ClientError> {
         let mut retry = self.cluster.retry();
         loop {

@@ -15,8 +15,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use klamm_net::outgoing::{
-    Address, Connection, ConnectionError, ConnectionOptions, ExpectedNode, Pending, Target,
+    Address, Connection, ConnectionError, ConnectionOptions, ExpectedNode, Pending, PendingFrame, Target,
 };
 use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_types::{Boxed, BrokerId, Clock, Order as _, print_duration};
@@ -228,7 +229,18 @@ impl Cluster {
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ConnectionError> {
-        self.watch(connection, R::KEY, Duration::ZERO, pending.response()).await
+        let version = pending.version();
+        let frame = self.watch_frame(connection, R::KEY, pending.frame()).await?;
+        connection.decode::<R>(frame, version)
+    }
+
+    fn watch_frame<'a>(
+        &'a self,
+        connection: &'a Connection,
+        api: ApiKey,
+        frame: PendingFrame,
+    ) -> Boxed<'a, Result<Bytes, ConnectionError>> {
+        Box::pin(self.watch(connection, api, Duration::ZERO, frame))
     }
 
     /// Like [`Self::response`], for a request that a healthy broker may hold for `wait`.

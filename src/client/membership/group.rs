@@ -127,9 +127,9 @@ impl Group {
     /// Sends a request to the group's coordinator, with the retries of [`Coordinator::call`].
     pub async fn call<R: Request>(
         &self,
-        request: impl Fn(i16) -> R,
+        request: impl Fn(i16) -> R + Sync,
         version_max: i16,
-        code: impl Fn(&R::Response) -> i16,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Result<R::Response, ClientError> {
         self.coordinator.call(request, version_max, code).await
     }
@@ -137,8 +137,8 @@ impl Group {
     /// Like [`Self::call`], for a change that is harmless to make twice.
     pub(crate) async fn change<R: Request>(
         &self,
-        request: impl Fn(i16) -> R,
-        code: impl Fn(&R::Response) -> i16,
+        request: impl Fn(i16) -> R + Sync,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Result<Changed<R::Response>, ClientError> {
         self.coordinator.attempts(request, i16::MAX, code).await.changed()
     }

@@ -18,7 +18,7 @@ mod versions;
 
 pub use address::{Address, InvalidAddress};
 pub use connect_to::ConnectTo;
-pub use connection::{Connection, Pending, Written};
+pub use connection::{Connection, Pending, PendingFrame, Written};
 pub use error::ConnectionError;
 pub use expected::{ExpectedNode, api_versions_request};
 pub use login::{Entered, Entry};

@@ -71,7 +71,7 @@ impl Records {
 }
 
 /// A message of the tables in `messages/*.txt`.
-pub trait Message: Default {
+pub trait Message: Default + Send + Sync {
     /// Kafka's name, without the `Data` suffix of its Java classes.
     const NAME: &'static str;
     /// The API key, or the type of a log record; otherwise -1.

@@ -6,7 +6,8 @@
 use std::borrow::Borrow;
 use std::time::Duration;
 
-use klamm_net::outgoing::{Connection, ConnectionError};
+use bytes::Bytes;
+use klamm_net::outgoing::{Connection, ConnectionError, PendingFrame};
 use klamm_protocol::{ApiKey, ErrorCode, ErrorCodes, Request};
 use klamm_types::{Boxed, BrokerId};
 
@@ -92,12 +93,26 @@ impl<T> Changed<T> {
     }
 }
 
-/// The part of a call that does not depend on the type of its request.
+/// Sends a request in the given version, with a timeout.
+type Start<'a> = dyn Fn(&Connection, i16, Duration) -> Result<PendingFrame, ConnectionError> + Sync + 'a;
+
+/// Decodes a response of the given version, and keeps it for the caller.
+type Read<'a> = dyn FnMut(&Connection, Bytes, i16) -> Result<Errors, ConnectionError> + Send + 'a;
+
+/// The errors of a response.
+struct Errors {
+    all: ErrorCodes,
+    /// The one that calls for another attempt.
+    passing: Option<ErrorCode>,
+}
+
+/// A call without the type of its request, so that it is compiled once for all APIs.
 struct Call<'a> {
     /// Makes one attempt of each lookup, so that the call has one deadline.
     lookups: Cluster,
     to: Destination<'a>,
     api: ApiKey,
+    version_max: i16,
     retry: Retry<'a>,
     has_failed: bool,
     is_in_doubt: bool,
@@ -150,7 +165,7 @@ impl Cluster {
         &self,
         to: Destination<'_>,
         version_max: i16,
-        request: impl Fn(i16) -> B,
+        request: impl Fn(i16) -> B + Sync,
     ) -> Attempts<R::Response> {
         let busy = |_: &R::Response, codes: ErrorCodes| BUSY.into_iter().find(|code| codes.contains(*code));
         self.request_until::<R, B>(to, version_max, request, busy).await
@@ -161,76 +176,96 @@ impl Cluster {
         &self,
         to: Destination<'_>,
         version_max: i16,
-        request: impl Fn(i16) -> B,
-        passing_error: impl Fn(&R::Response, ErrorCodes) -> Option<ErrorCode>,
+        request: impl Fn(i16) -> B + Sync,
+        passing_error: impl Fn(&R::Response, ErrorCodes) -> Option<ErrorCode> + Sync,
     ) -> Attempts<R::Response> {
-        let lookups = self.once();
-        let mut call =
-            Call { lookups, to, api: R::KEY, retry: self.retry(), has_failed: false, is_in_doubt: false };
-        loop {
-            let (outcome, error) = match call.attempt(version_max, &request).await {
-                Ok((connection, response, codes)) => match passing_error(&response, codes) {
-                    Some(code) => (Ok(response), call.on_passing_error(&connection, code)),
-                    None => {
-                        if codes.contains(ErrorCode::UnknownServerError) {
-                            self.warn_if_change(R::KEY);
-                        }
-                        return Attempts { outcome: Ok(response), is_in_doubt: call.is_in_doubt };
-                    }
-                },
-                Err(error) => (Err(error.clone()), error),
-            };
-            if !call.continues_after(&error).await {
-                // A caller with a loop of its own goes on.
-                if call.is_in_doubt && !self.timeout.is_zero() {
-                    self.warn_if_change(R::KEY);
-                }
-                return Attempts { outcome, is_in_doubt: call.is_in_doubt };
-            }
-        }
+        let start = |connection: &Connection, version, timeout| {
+            Ok(connection.start(request(version).borrow(), version, timeout)?.frame())
+        };
+        let mut latest = R::Response::default();
+        let mut read = |connection: &Connection, frame, version| {
+            let (response, all) = connection.decode_with_codes::<R>(frame, version)?;
+            latest = response;
+            Ok(Errors { all, passing: passing_error(&latest, all) })
+        };
+        let call = Call::new(self, to, R::KEY, version_max);
+        let Attempts { outcome, is_in_doubt } = call.repeat(self, &start, &mut read).await;
+        Attempts { outcome: outcome.map(|()| latest), is_in_doubt }
     }
 }
 
-impl Call<'_> {
-    async fn attempt<R: Request, B: Borrow<R>>(
-        &mut self,
-        version_max: i16,
-        request: impl Fn(i16) -> B,
-    ) -> Result<(Connection, R::Response, ErrorCodes), ClientError> {
-        let (broker, connection) = self.connect().await?;
-        let version = connection.version_of::<R>(version_max)?;
-        let cluster = &self.lookups;
-        let timeout = match self.to {
-            Destination::Any => cluster.any_broker_timeout(R::KEY),
-            _ => cluster.options().request_timeout,
-        };
-        let pending = connection.start(request(version).borrow(), version, timeout)?;
-        let response = cluster.watch(&connection, R::KEY, Duration::ZERO, pending.response_with_codes());
-        let response = match broker {
-            Some(broker) => cluster.await_response(broker, &connection, response).await,
-            None => response.await,
-        };
-        self.is_in_doubt |= response.is_err();
-        let (response, codes) = response?;
-        Ok((connection, response, codes))
+impl<'a> Call<'a> {
+    fn new(cluster: &'a Cluster, to: Destination<'a>, api: ApiKey, version_max: i16) -> Self {
+        let (lookups, retry) = (cluster.once(), cluster.retry());
+        Self { lookups, to, api, version_max, retry, has_failed: false, is_in_doubt: false }
     }
 
-    /// Also returns the broker, if another takes its role once it is fenced.
-    fn connect(&self) -> Boxed<'_, Result<(Option<BrokerId>, Connection), ClientError>> {
+    /// The outcome is `Ok` if the last attempt had a response.
+    fn repeat(
+        mut self,
+        cluster: &'a Cluster,
+        start: &'a Start<'a>,
+        read: &'a mut Read<'a>,
+    ) -> Boxed<'a, Attempts<()>> {
         Box::pin(async move {
-            let cluster = &self.lookups;
-            match self.to {
-                Destination::Any => Ok((None, cluster.any_connection().await?)),
-                Destination::Broker(broker) => {
-                    Ok((None, cluster.connection(broker, Channel::Requests).await?))
-                }
-                Destination::Controller => Ok((None, self.connect_to_controller().await?)),
-                Destination::Coordinator(coordinator) => {
-                    let (broker, connection) = coordinator.connection(Channel::Requests).await?;
-                    Ok((Some(broker), connection))
+            loop {
+                let (outcome, error) = match self.attempt(start, read).await {
+                    Ok((connection, Errors { passing: Some(code), .. })) => {
+                        (Ok(()), self.on_passing_error(&connection, code))
+                    }
+                    Ok((_, Errors { all, passing: None })) => {
+                        if all.contains(ErrorCode::UnknownServerError) {
+                            cluster.warn_if_change(self.api);
+                        }
+                        return Attempts { outcome: Ok(()), is_in_doubt: self.is_in_doubt };
+                    }
+                    Err(error) => (Err(error.clone()), error),
+                };
+                if !self.continues_after(&error).await {
+                    // A caller with a loop of its own goes on.
+                    if self.is_in_doubt && !cluster.timeout.is_zero() {
+                        cluster.warn_if_change(self.api);
+                    }
+                    return Attempts { outcome, is_in_doubt: self.is_in_doubt };
                 }
             }
         })
+    }
+
+    async fn attempt(
+        &mut self,
+        start: &Start<'_>,
+        read: &mut Read<'_>,
+    ) -> Result<(Connection, Errors), ClientError> {
+        let (broker, connection) = self.connect().await?;
+        let version = connection.version_of_any(self.api, self.version_max)?;
+        let cluster = &self.lookups;
+        let timeout = match self.to {
+            Destination::Any => cluster.any_broker_timeout(self.api),
+            _ => cluster.options().request_timeout,
+        };
+        let frame = cluster.watch_frame(&connection, self.api, start(&connection, version, timeout)?);
+        let frame = match broker {
+            Some(broker) => cluster.await_response(broker, &connection, frame).await,
+            None => frame.await,
+        };
+        let errors = frame.and_then(|frame| read(&connection, frame, version));
+        self.is_in_doubt |= errors.is_err();
+        Ok((connection, errors?))
+    }
+
+    /// Also returns the broker, if another takes its role once it is fenced.
+    async fn connect(&self) -> Result<(Option<BrokerId>, Connection), ClientError> {
+        let cluster = &self.lookups;
+        match self.to {
+            Destination::Any => Ok((None, cluster.any_connection().await?)),
+            Destination::Broker(broker) => Ok((None, cluster.connection(broker, Channel::Requests).await?)),
+            Destination::Controller => Ok((None, self.connect_to_controller().await?)),
+            Destination::Coordinator(coordinator) => {
+                let (broker, connection) = coordinator.connection(Channel::Requests).await?;
+                Ok((Some(broker), connection))
+            }
+        }
     }
 
     async fn connect_to_controller(&self) -> Result<Connection, ClientError> {
@@ -273,7 +308,7 @@ impl Call<'_> {
         BrokerError { code, about, message: None }.into()
     }
 
-    fn continues_after<'a>(&'a mut self, error: &'a ClientError) -> Boxed<'a, bool> {
+    async fn continues_after(&mut self, error: &ClientError) -> bool {
         self.has_failed = true;
         if let Destination::Coordinator(coordinator) = self.to
             && error.is_retriable()
@@ -281,7 +316,7 @@ impl Call<'_> {
         {
             coordinator.forget();
         }
-        Box::pin(self.retry.continues_after(error))
+        self.retry.continues_after(error).await
     }
 }
 

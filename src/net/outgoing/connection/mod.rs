@@ -32,7 +32,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 
 use self::pending::InFlight;
-pub use self::pending::{Pending, Written};
+pub use self::pending::{Pending, PendingFrame, Written};
 use super::address::Address;
 use super::error::ConnectionError;
 use super::expected::{RoleErrors, api_versions_request};
@@ -332,7 +332,11 @@ impl Connection {
 
     /// The highest version of `R` that both sides support, up to `at_most`.
     pub fn version_of<R: Request>(&self, at_most: i16) -> Result<i16, ConnectionError> {
-        self.versions().choose(R::KEY, at_most, &self.shared.peer)
+        self.version_of_any(R::KEY, at_most)
+    }
+
+    pub fn version_of_any(&self, api: ApiKey, at_most: i16) -> Result<i16, ConnectionError> {
+        self.versions().choose(api, at_most, &self.shared.peer)
     }
 
     /// Why the connection must be replaced, if it must. One that may lead to the wrong node counts only while no request is in
@@ -345,9 +349,18 @@ impl Connection {
         queue.broken.clone()
     }
 
-    /// Decodes the frame of a response to [`Connection::call_any`], or one in an Envelope.
+    /// Decodes a [`PendingFrame`], the frame of a response to [`Connection::call_any`], or one in an Envelope.
     pub fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
         Ok(self.shared.decode::<R>(frame, version)?.0)
+    }
+
+    /// Like [`Connection::decode`], with the errors that the response has at any depth.
+    pub fn decode_with_codes<R: Request>(
+        &self,
+        frame: Bytes,
+        version: i16,
+    ) -> Result<(R::Response, ErrorCodes), ConnectionError> {
+        self.shared.decode::<R>(frame, version)
     }
 
     /// For how long nothing has been sent or awaited.

@@ -4,12 +4,14 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_protocol::{ApiKey, ErrorCodes, Request};
+use klamm_protocol::{ApiKey, Request};
 use klamm_types::Boxed;
 use tokio::sync::oneshot;
 
 use super::{ResponseFrame, Shared};
 use crate::outgoing::error::ConnectionError;
+
+pub type PendingFrame = Boxed<'static, ResponseFrame>;
 
 /// An in-flight request. Dropping it discards the response.
 pub struct Pending<R: Request> {
@@ -37,32 +39,25 @@ impl<R: Request> Pending<R> {
         self.response_timed_from(None).await
     }
 
-    /// Like [`Pending::response`], with the errors that it has at any depth.
-    pub async fn response_with_codes(self) -> Result<(R::Response, ErrorCodes), ConnectionError> {
-        self.decoded(None).await
-    }
-
     /// Like [`Pending::response`], but the timeout starts only when `start` resolves.
     pub async fn response_timed_from(
         self,
         start: Option<Boxed<'static, ()>>,
     ) -> Result<R::Response, ConnectionError> {
-        Ok(self.decoded(start).await?.0)
-    }
-
-    async fn decoded(
-        self,
-        start: Option<Boxed<'static, ()>>,
-    ) -> Result<(R::Response, ErrorCodes), ConnectionError> {
         let shared = Arc::clone(&self.in_flight.shared);
         let version = self.version();
         let frame = self.in_flight.frame(start).await?;
-        shared.decode::<R>(frame, version)
+        Ok(shared.decode::<R>(frame, version)?.0)
+    }
+
+    /// Like [`Pending::response`], but undecoded, so that the code which awaits it is compiled once for all requests.
+    pub fn frame(self) -> PendingFrame {
+        self.in_flight.frame(None)
     }
 }
 
 impl InFlight {
-    pub(super) fn frame(self, start: Option<Boxed<'static, ()>>) -> Boxed<'static, ResponseFrame> {
+    pub(super) fn frame(self, start: Option<Boxed<'static, ()>>) -> PendingFrame {
         Box::pin(async move {
             let timer = async {
                 if let Some(start) = start {
