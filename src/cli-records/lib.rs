@@ -13,5 +13,7 @@ pub mod produce;
 mod program;
 mod read;
 mod retention;
+mod ship;
 pub mod tail;
 pub mod work;
+mod write;

@@ -1,7 +1,6 @@
 //! The command line of `klamm produce`.
 
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use clap::ArgGroup;
@@ -17,9 +16,9 @@ use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
 use klamm_query::LineFormat;
-use klamm_types::ByteSize;
 
 use crate::audit::AuditArgs;
+use crate::write::sender::{CommitInterval, Rate};
 
 const INPUT: &str = "Input";
 const FILES: &str = "Log files";
@@ -358,6 +357,11 @@ pub struct Args {
 }
 
 impl Args {
+    /// Without its partition.
+    pub(super) fn topic(&self) -> Option<&str> {
+        self.topic.as_deref().filter(|&topic| topic != "-")?.split(':').next()
+    }
+
     pub(super) fn ships(&self) -> bool {
         self.resume || self.follow
     }
@@ -428,55 +432,4 @@ pub(super) enum AcksArg {
     Leader,
     #[value(name = "all", alias = "-1")]
     All,
-}
-
-/// The value of `--rate`: `100`, `10/m`, `1MB`, `64KiB/s`.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Rate {
-    pub(super) per_second: f64,
-    pub(super) counts_bytes: bool,
-}
-
-impl FromStr for Rate {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (amount, period) = text.split_once('/').unwrap_or((text, "s"));
-        let counts_bytes = amount.ends_with(['b', 'B']);
-        let amount = if counts_bytes {
-            amount.parse::<ByteSize>().ok().map(|size| size.0 as f64)
-        } else {
-            amount.parse::<f64>().ok()
-        };
-        let count = if period.starts_with(char::is_alphabetic) { "1" } else { "" };
-        let period = parse_duration(&format!("{count}{period}")).ok();
-        let per_second = amount.zip(period).map(|(amount, period)| amount / period.as_secs_f64());
-        match per_second.filter(|rate| rate.is_normal() && *rate > 0.0) {
-            Some(per_second) => Ok(Self { per_second, counts_bytes }),
-            None => Err("expected records or bytes per second or other period, such as 100, 10/m or 1MB"),
-        }
-    }
-}
-
-/// The value of `--commit-every`: `1000` records, or `10s`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CommitInterval {
-    Records(u64),
-    Time(Duration),
-}
-
-impl FromStr for CommitInterval {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let every = match text.parse() {
-            Ok(records) => Some(Self::Records(records)),
-            Err(_) => parse_duration(text).ok().map(Self::Time),
-        };
-        let is_nothing =
-            |every: &CommitInterval| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
-        every
-            .filter(|every| !is_nothing(every))
-            .ok_or_else(|| "expected a number of records or a duration, such as 1000 or 10s".to_owned())
-    }
 }

@@ -9,13 +9,13 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_storage::disk::descriptor_budget;
 
-use super::args::Args;
-use super::decompress::{IfCompressed, check_format, check_zeros};
-use super::encoding::{reject_tar, reject_utf16};
-use super::parser::Syntax;
-use super::rotation;
-use super::signatures::Compressed;
-use super::source::Source;
+use super::request::{Job, Request};
+use crate::write::decompress::{IfCompressed, check_format, check_zeros};
+use crate::write::encoding::{reject_tar, reject_utf16};
+use crate::write::parser::Syntax;
+use crate::write::rotation;
+use crate::write::signatures::Compressed;
+use crate::write::source::{Source, with_order_hint};
 
 /// The inputs may keep this fraction of the limit of open files.
 const KEPT_DIVISOR: usize = 8;
@@ -58,17 +58,15 @@ impl CheckedInput {
     }
 }
 
-/// Opening a named pipe waits for its writer. A `topic` that is the name of a file is probably a slip.
-pub(super) fn check_all(
-    topic: Option<&str>,
-    args: &Args,
-    syntax: &Syntax,
-    output: &mut Output,
-) -> anyhow::Result<Vec<CheckedInput>> {
+/// A shipper has none, since it finds its files itself. Opening a named pipe waits for its writer. A topic that is the name of a
+/// file is probably a slip.
+pub(super) fn check_all(request: &Request<'_>, output: &mut Output) -> anyhow::Result<Vec<CheckedInput>> {
+    let Job::Feed { files, if_compressed } = request.job else { return Ok(Vec::new()) };
+    let topic = request.options.topic.as_deref();
     let kept_max = descriptor_budget().limit / KEPT_DIVISOR;
-    let stdin = args.files.is_empty().then(|| PathBuf::from("-"));
+    let stdin = files.is_empty().then(|| PathBuf::from("-"));
     let mut inputs = Vec::new();
-    for path in args.files.iter().chain(&stdin) {
+    for path in files.iter().chain(&stdin) {
         let source = Source::open(path).map_err(|error| with_hint(error, topic, path))?;
         if let (Some(file), Some(_)) = (topic, &stdin)
             && file.contains('.')
@@ -79,7 +77,7 @@ pub(super) fn check_all(
                 "{file} is taken as the topic, and standard input is read; to send that file, name a topic before it"
             ));
         }
-        check_head(&source, syntax, IfCompressed::new(args, syntax))?;
+        check_head(&source, &request.syntax, if_compressed)?;
         let is_kept = inputs.len() < kept_max || source.size.is_none();
         inputs.push(if is_kept {
             CheckedInput::Open(source.into())
@@ -87,7 +85,7 @@ pub(super) fn check_all(
             CheckedInput::Closed(path.clone())
         });
     }
-    if let Some([newer, older]) = args.files.windows(2).find(|pair| is_newer_rotation(&pair[0], &pair[1])) {
+    if let Some([newer, older]) = files.windows(2).find(|pair| is_newer_rotation(&pair[0], &pair[1])) {
         output.warn(format_args!(
             "{} is sent before the older {}, because files are sent in the order of the arguments; to keep the order of \
              the lines, name the oldest first, as $(ls -rt FILE…) does",
@@ -140,12 +138,4 @@ fn with_hint(error: anyhow::Error, topic: Option<&str>, path: &Path) -> anyhow::
         );
     }
     with_order_hint(error, topic)
-}
-
-/// For a file that cannot be opened.
-pub(super) fn with_order_hint(error: anyhow::Error, topic: Option<&str>) -> anyhow::Error {
-    match topic.filter(|topic| Path::new(topic).is_file()) {
-        Some(file) => anyhow!("{}; the topic comes first: klamm produce TOPIC {file}", in_one_line(&error)),
-        None => error,
-    }
 }

@@ -15,7 +15,7 @@ use klamm_client::ClientConfig;
 use klamm_types::{shell_word, suggest};
 
 use super::Args;
-use super::sender::Encoders;
+use crate::write::sender::Encoders;
 
 /// The schemas of the key and the value, as far as they are known.
 pub(super) struct Schemas<'a> {
@@ -69,7 +69,6 @@ impl<'a> Schemas<'a> {
 
     pub(super) fn encoders(
         self,
-        topic: Option<&str>,
         config: &ClientConfig,
         runtime: &Runtime,
         output: &mut Output,
@@ -79,7 +78,7 @@ impl<'a> Schemas<'a> {
         let encoder = |side: Side, schema| match (schema, &registry) {
             (Some(Schema::File(encoder)), _) => Ok(Some(encoder)),
             (Some(Schema::Name(subject)), Some(registry)) => {
-                let topic_subject = topic.map(|topic| side.subject(topic));
+                let topic_subject = args.topic().map(|topic| side.subject(topic));
                 let options = EncodingOptions { message: message(args, side), union_branches, topic_subject };
                 let encoder = runtime.block_on(Encoder::new(registry, subject, options));
                 encoder.map(Some).map_err(|error| with_file_advice(error, side, subject))

@@ -8,12 +8,12 @@ use indicatif::ProgressBar;
 use klamm_cli_base::text_file::ByteOrderMark;
 
 use super::{Feed, Input};
-use crate::produce::decompress::IfCompressed;
-use crate::produce::line_time::LineTime;
-use crate::produce::parser::{Parser, Receiver as _};
-use crate::produce::sender::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
-use crate::produce::session::Session;
-use crate::produce::source::{Source, Wake};
+use crate::write::decompress::IfCompressed;
+use crate::write::line_time::LineTime;
+use crate::write::parser::{Parser, Receiver as _};
+use crate::write::sender::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
+use crate::write::session::Session;
+use crate::write::source::{Source, Wake};
 
 /// How long a pipe's first lines wait for a dated one. Even `cat` needs a moment to refill a pipe.
 const HOLD_TIME: Duration = Duration::from_millis(200);

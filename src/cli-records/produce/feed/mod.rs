@@ -17,13 +17,13 @@ use klamm_cli_base::output::Severity;
 use klamm_types::{ByteSize, plural};
 
 use self::first_time::Lookahead;
-use super::decompress::IfCompressed;
 use super::inputs::CheckedInput;
-use super::line_time::{Moment, Waited};
-use super::parser::{Parser, Place, Receiver as _, Syntax};
-use super::sender::{SendOptions, Sender};
-use super::session::Session;
-use super::source::{Source, Wake};
+use crate::write::decompress::IfCompressed;
+use crate::write::line_time::{Moment, Waited};
+use crate::write::parser::{Parser, Place, Receiver as _, Syntax};
+use crate::write::sender::{SendOptions, Sender};
+use crate::write::session::Session;
+use crate::write::source::{Source, Wake};
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);

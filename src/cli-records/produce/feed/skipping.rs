@@ -4,9 +4,9 @@ use anyhow::ensure;
 use klamm_cli_base::format::input::{Resume, Splitter, Take};
 
 use super::{Feed, Input};
-use crate::produce::parser::{Receiver as _, Structure};
-use crate::produce::sender::INPUT_BYTES_MAX;
-use crate::produce::source::TERMINAL_LINE_BYTES_MAX;
+use crate::write::parser::{Receiver as _, Structure};
+use crate::write::sender::INPUT_BYTES_MAX;
+use crate::write::source::TERMINAL_LINE_BYTES_MAX;
 
 #[derive(Default)]
 struct Skipped {

@@ -9,14 +9,14 @@ use klamm_cli_base::output::Severity;
 use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
 
 use super::{Feed, Input, WRITER_EXIT_MS};
-use crate::produce::decompress::{IfCompressed, reject_nested};
-use crate::produce::encoding::{
+use crate::write::decompress::{IfCompressed, reject_nested};
+use crate::write::encoding::{
     HEAD_BYTES, examine_lines, indented_json, may_become_tar, reject_tar, reject_utf16,
 };
-use crate::produce::parser::{Parser, Survey, Syntax, is_array};
-use crate::produce::session::Session;
-use crate::produce::signatures::Compressed;
-use crate::produce::source::{Source, Wake};
+use crate::write::parser::{Parser, Survey, Syntax, is_array};
+use crate::write::session::Session;
+use crate::write::signatures::Compressed;
+use crate::write::source::{Source, Wake};
 
 /// The types of a table in a pipe are chosen by so much of it, or by what arrives in this time.
 const GATHERED_BYTES: usize = 1 << 20;
