@@ -13,7 +13,7 @@ use klamm_security::authorization::Operation;
 use klamm_security::quotas::Quota;
 use klamm_types::Order as _;
 
-use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, SETTINGS_BYTES_MAX, check_text, decision_response};
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
@@ -184,14 +184,4 @@ fn response_entry(
     }
 }
 
-impl DecisionResponse for AlterClientQuotasResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        for entry in self.entries.iter_mut().filter(|entry| entry.error_code == 0) {
-            (entry.error_code, entry.error_message) = rejection.fields();
-        }
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        self.entries.iter().map(|entry| entry.error_code).collect()
-    }
-}
+decision_response!(AlterClientQuotasResponse, each of entries);

@@ -17,7 +17,7 @@ use klamm_protocol::messages::incremental_alter_configs_response::{self, Increme
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation::AlterConfigs;
 
-use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, SETTINGS_BYTES_MAX, check_text, decision_response};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// Configs that must not be 0, because no client could connect to change them back.
@@ -553,26 +553,5 @@ fn records(
     records
 }
 
-impl DecisionResponse for AlterConfigsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
-            (response.error_code, response.error_message) = rejection.fields();
-        }
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        self.responses.iter().map(|item| item.error_code).collect()
-    }
-}
-
-impl DecisionResponse for IncrementalAlterConfigsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
-            (response.error_code, response.error_message) = rejection.fields();
-        }
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        self.responses.iter().map(|item| item.error_code).collect()
-    }
-}
+decision_response!(AlterConfigsResponse, each of responses);
+decision_response!(IncrementalAlterConfigsResponse, each of responses);

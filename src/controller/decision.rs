@@ -153,6 +153,46 @@ pub(super) trait DecisionResponse: Any + Send {
     }
 }
 
+/// Implements [`DecisionResponse`] for a response that has its error in one of the usual places.
+macro_rules! decision_response {
+    ($response:ty, code) => {
+        impl $crate::decision::DecisionResponse for $response {
+            fn reject(&mut self, rejection: &klamm_protocol::ApiError) {
+                self.error_code = rejection.code.code();
+            }
+
+            fn codes(&self) -> Vec<i16> {
+                vec![self.error_code]
+            }
+        }
+    };
+    ($response:ty, code and message) => {
+        impl $crate::decision::DecisionResponse for $response {
+            fn reject(&mut self, rejection: &klamm_protocol::ApiError) {
+                (self.error_code, self.error_message) = rejection.fields();
+            }
+
+            fn codes(&self) -> Vec<i16> {
+                vec![self.error_code]
+            }
+        }
+    };
+    ($response:ty, each of $items:ident) => {
+        impl $crate::decision::DecisionResponse for $response {
+            fn reject(&mut self, rejection: &klamm_protocol::ApiError) {
+                for item in self.$items.iter_mut().filter(|item| item.error_code == 0) {
+                    (item.error_code, item.error_message) = rejection.fields();
+                }
+            }
+
+            fn codes(&self) -> Vec<i16> {
+                self.$items.iter().map(|item| item.error_code).collect()
+            }
+        }
+    };
+}
+pub(super) use decision_response;
+
 /// The most bytes of configs in one request, because its records form one batch.
 pub(super) const SETTINGS_BYTES_MAX: usize = 4 << 20;
 

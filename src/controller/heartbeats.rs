@@ -11,7 +11,7 @@ use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 
 use super::brokers::{check_epoch, fence, unfence};
-use super::decision::{Context, Decision, DecisionResponse};
+use super::decision::{Context, Decision, DecisionResponse as _, decision_response};
 use super::elections::{arrive, balance, elect_uncleanly, leave};
 use super::log_dirs::fail_directories;
 use super::{cordons, unclean_recovery};
@@ -224,12 +224,4 @@ pub(super) fn connection_lost(context: &mut Context<'_>, broker: i32) -> Decisio
     Decision { records, response: () }
 }
 
-impl DecisionResponse for BrokerHeartbeatResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        self.error_code = rejection.code.code();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(BrokerHeartbeatResponse, code);

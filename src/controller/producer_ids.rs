@@ -7,7 +7,7 @@ use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 use klamm_protocol::{ApiError, ErrorCode};
 
 use super::brokers::check_epoch;
-use super::decision::{Context, Decision, DecisionResponse};
+use super::decision::{Context, Decision, DecisionResponse as _, decision_response};
 
 pub(super) const BLOCK_SIZE: i32 = 1_000;
 
@@ -49,12 +49,4 @@ fn next_block(
     Ok((first, record))
 }
 
-impl DecisionResponse for AllocateProducerIdsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        self.error_code = rejection.code.code();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(AllocateProducerIdsResponse, code);

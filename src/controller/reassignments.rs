@@ -23,7 +23,7 @@ use klamm_protocol::messages::list_partition_reassignments_response::{
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Order as _;
 
-use super::decision::{Context, Decision, DecisionResponse};
+use super::decision::{Context, Decision, DecisionResponse, decision_response};
 use super::partition_change::{Election, PartitionChange, is_elr_enabled, may_elect_uncleanly};
 use super::placement::check_replicas;
 use super::tiering::check_new_replicas;
@@ -216,12 +216,4 @@ impl DecisionResponse for AlterPartitionReassignmentsResponse {
     }
 }
 
-impl DecisionResponse for ListPartitionReassignmentsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.error_message) = rejection.fields();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(ListPartitionReassignmentsResponse, code and message);

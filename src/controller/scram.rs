@@ -15,7 +15,7 @@ use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::scram::{Credential, Hash, ITERATIONS};
 
-use super::decision::{Context, Decision, DecisionResponse, check_text};
+use super::decision::{Context, Decision, check_text, decision_response};
 
 /// The first `metadata.version` with SCRAM records: 3.5-IV2.
 const LEVEL_SCRAM: i16 = 11;
@@ -117,14 +117,4 @@ fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<
     Ok(record)
 }
 
-impl DecisionResponse for AlterUserScramCredentialsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
-            (result.error_code, result.error_message) = rejection.fields();
-        }
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        self.results.iter().map(|result| result.error_code).collect()
-    }
-}
+decision_response!(AlterUserScramCredentialsResponse, each of results);

@@ -14,7 +14,7 @@ use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::Uuid;
 
-use super::decision::{Context, Decision, DecisionResponse, repeated};
+use super::decision::{Context, Decision, decision_response, repeated};
 use super::placement::{check_manual, place};
 use super::topics::{PARTITIONS_PER_REQUEST_MAX, new_partition};
 
@@ -207,26 +207,5 @@ fn add_partitions(
     Ok(records)
 }
 
-impl DecisionResponse for DeleteTopicsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
-            (response.error_code, response.error_message) = rejection.fields();
-        }
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        self.responses.iter().map(|item| item.error_code).collect()
-    }
-}
-
-impl DecisionResponse for CreatePartitionsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
-            (result.error_code, result.error_message) = rejection.fields();
-        }
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        self.results.iter().map(|item| item.error_code).collect()
-    }
-}
+decision_response!(DeleteTopicsResponse, each of responses);
+decision_response!(CreatePartitionsResponse, each of results);

@@ -5,7 +5,6 @@
 //! replica that had all committed records.
 
 use klamm_metadata::{Image, MetadataRecord, Topic};
-use klamm_protocol::ApiError;
 use klamm_protocol::log_ends::{LogEnd, ReplicaLog};
 use klamm_protocol::messages::report_log_ends_request::{ReportLogEndsRequest, ReportedPartition};
 use klamm_protocol::messages::report_log_ends_response::ReportLogEndsResponse;
@@ -13,7 +12,7 @@ use klamm_types::{abbreviated_list, suggest};
 use tracing::{error, warn};
 
 use super::brokers::check_epoch;
-use super::decision::{Context, Decision, DecisionResponse};
+use super::decision::{Context, Decision, DecisionResponse as _, decision_response};
 use super::leaderless::{Leaderless, OutageKey};
 use super::log_comparison::LogComparison;
 use super::partition_change::{Election, PartitionChange};
@@ -199,12 +198,4 @@ fn log_way_out(blocked: &[Leaderless<'_>]) {
     );
 }
 
-impl DecisionResponse for ReportLogEndsResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        self.error_code = rejection.code.code();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(ReportLogEndsResponse, code);
