@@ -17,10 +17,7 @@ x-node: &node
   # A node hands over its partitions and syncs its logs before it exits.
   stop_grace_period: 5m
   healthcheck:
-    # klamm 0.4.0 and earlier have only /ready.
-    test: >-
-      probe() { wget -q -O - "http://127.0.0.1:9404/$$1" 2>&1; };
-      test -s "$$KLAMM_CLIENT_CONFIG" && { probe in-sync || { probe in-sync | grep -qw 404 && probe ready; }; }
+    test: test -s "$$KLAMM_CLIENT_CONFIG" && wget -q -O - http://127.0.0.1:9404/in-sync
     interval: 10s
     # Recovering and catching up can take long.
     start_period: 10m

@@ -8,20 +8,17 @@ use klamm_client::admin::api_versions_at;
 use klamm_client::{Address, ClientOptions, Cluster, Connection};
 use klamm_config::{Scope, is_klamm_only};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
-use klamm_protocol::{ApiKey, programs};
+use klamm_protocol::programs;
 use klamm_types::{Boxed, BrokerId, suggest};
 use tokio::task::JoinSet;
 
 /// How long a node may take to answer. A controller's listener is often closed to clients.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-const STREAMS_GROUP_HEARTBEAT: i16 = 88;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Program {
     /// With its version, if the node itself answered.
     Klamm(Option<String>),
-    /// A klamm that does not mark its registrations.
-    OlderKlamm,
     Kafka,
 }
 
@@ -34,22 +31,12 @@ impl Program {
     pub fn version(&self) -> Option<&str> {
         match self {
             Self::Klamm(version) => version.as_deref(),
-            _ => None,
+            Self::Kafka => None,
         }
     }
 
-    /// An older klamm supports `streams.version`, and lacks an API that every Kafka with that feature has.
     fn of(response: &ApiVersionsResponse) -> Self {
-        if let Some(version) = programs::version_in(&response.unknown_tags) {
-            return Self::Klamm(Some(version));
-        }
-        let serves = |key: i16| response.api_keys.iter().any(|api| api.api_key == key);
-        let is_controller = serves(ApiKey::Vote as i16);
-        let kafkas_api =
-            if is_controller { ApiKey::DescribeDelegationToken as i16 } else { STREAMS_GROUP_HEARTBEAT };
-        let mut features = response.supported_features.iter();
-        let has_streams = features.any(|it| it.name == "streams.version" && it.max_version > 0);
-        if has_streams && !serves(kafkas_api) { Self::OlderKlamm } else { Self::Kafka }
+        programs::version_in(&response.unknown_tags).map_or(Self::Kafka, |version| Self::Klamm(Some(version)))
     }
 }
 
@@ -57,7 +44,6 @@ impl fmt::Display for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Klamm(Some(version)) => write!(f, "klamm {version}"),
-            Self::OlderKlamm => f.write_str("klamm (older)"),
             _ => f.write_str(self.name()),
         }
     }
@@ -94,7 +80,7 @@ pub fn of_nodes<'a>(
 }
 
 /// Refuses a topic key that only klamm has, if some brokers run klamm and others Apache Kafka. A Kafka controller would
-/// call it unknown, and an older klamm would store it. A cluster without klamm decides for itself.
+/// call it unknown. A cluster without klamm decides for itself.
 pub async fn check_topic_keys(cluster: &Cluster, settings: &[(&str, &str)]) -> anyhow::Result<()> {
     let own = settings.iter().find(|(name, value)| is_klamm_only(Scope::Topic, name, value));
     let brokers: BTreeMap<i32, _> = cluster.latest().brokers.keys().map(|id| (id.0, None)).collect();
@@ -136,31 +122,4 @@ async fn program_of(cluster: &Cluster, id: i32, controller: Option<String>) -> O
         }
     }
     None
-}
-
-#[cfg(test)]
-mod tests {
-    use klamm_protocol::messages::api_versions_response::{ApiVersion, SupportedFeatureKey};
-
-    use super::*;
-
-    fn program(api_keys: &[i16], has_streams: bool) -> Program {
-        let api = |&api_key| ApiVersion { api_key, ..Default::default() };
-        let feature =
-            SupportedFeatureKey { name: "streams.version".into(), max_version: 1, ..Default::default() };
-        Program::of(&ApiVersionsResponse {
-            api_keys: api_keys.iter().map(api).collect(),
-            supported_features: has_streams.then_some(feature).into_iter().collect(),
-            ..Default::default()
-        })
-    }
-
-    #[test]
-    fn an_older_klamm_is_distinguished_from_kafka_on_either_listener() {
-        assert_eq!(program(&[0, 41], false), Program::Kafka);
-        assert_eq!(program(&[0, 41, 88], true), Program::Kafka);
-        assert_eq!(program(&[41, 52], true), Program::Kafka);
-        assert_eq!(program(&[0, 41], true), Program::OlderKlamm);
-        assert_eq!(program(&[52], true), Program::OlderKlamm);
-    }
 }

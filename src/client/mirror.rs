@@ -183,14 +183,12 @@ impl Mirrors {
     /// Why the cluster cannot take verbatim writes; `None` if it can. Changes nothing.
     pub async fn unsupported_reason(&self) -> Result<Option<String>, ClientError> {
         if self.cluster.lacks(ApiKey::WriteMirrorRecords).await? {
-            return Ok(Some(
-                "the broker is not klamm, or a version of klamm without mirror topics".to_owned(),
-            ));
+            return Ok(Some("the broker is not klamm".to_owned()));
         }
         match self.described(Some(&[])).await {
             Ok(response) => Ok(response.unsupported_reason.map(|why| why.to_string())),
             Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => {
-                Ok(Some("the active controller runs Apache Kafka or an older klamm".to_owned()))
+                Ok(Some("the active controller runs Apache Kafka".to_owned()))
             }
             Err(error) => Err(error),
         }

@@ -16,7 +16,7 @@ use klamm_protocol::messages::update_features_response::{UpdatableFeatureResult,
 use klamm_protocol::{ApiError, ErrorCode};
 
 use super::brokers::{FEATURES, KRAFT_FEATURE, min_isr_record};
-use super::decision::{Context, Decision, DecisionResponse, repeated};
+use super::decision::{Context, Decision, DecisionResponse as _, decision_response, repeated};
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
@@ -154,7 +154,7 @@ fn check(
         (Ordering::Greater, _) if is_quorums => context.quorum.unready_voter.map(|id| {
             format!(
                 "Voter {id} has not reported to the leader that it supports this level. Check that it is running, and \
-                upgrade it if it runs Apache Kafka 3 or an earlier klamm."
+                upgrade it if it runs Apache Kafka 3."
             )
         }),
         (Ordering::Less, _) if name == METADATA_VERSION && !keeps_records(current, level) => {
@@ -212,12 +212,4 @@ fn unsupported(image: &Image, name: &str, level: i16) -> Option<String> {
     controller.map(|controller| format!("Controller {} does not support it.", controller.controller_id))
 }
 
-impl DecisionResponse for UpdateFeaturesResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.error_message) = rejection.fields();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(UpdateFeaturesResponse, code and message);

@@ -37,13 +37,6 @@ pub(super) fn is_adopted(image: &Image, node_id: i32) -> bool {
     }
 }
 
-/// Whether the node has a registration, as a broker or a controller, that Kafka made.
-pub(super) fn is_kafka(image: &Image, node_id: i32) -> bool {
-    let broker = image.broker(node_id).map(|broker| broker.incarnation_id);
-    let controller = image.controllers().get(&node_id).map(|controller| controller.incarnation_id);
-    broker.into_iter().chain(controller).any(|id| ![OWN, ADOPTED].contains(&id.0[MARK]))
-}
-
 #[cfg(test)]
 mod tests {
     use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;

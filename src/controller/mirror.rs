@@ -24,7 +24,7 @@ use klamm_security::authorization::{Operation, ResourceType};
 use klamm_storage::PROMOTION_EPOCH_STEP;
 use klamm_types::{TopicName, Uuid};
 
-use super::decision::{Context, Decision, DecisionResponse, repeated};
+use super::decision::{Context, Decision, DecisionResponse, decision_response, repeated};
 use super::placement::place;
 use super::producer_ids::BLOCK_SIZE;
 use super::topics::{self, PARTITIONS_PER_REQUEST_MAX, new_partition};
@@ -39,23 +39,28 @@ const SOURCE_NAME_BYTES_MAX: usize = 255;
 
 type Records = Result<Vec<MetadataRecord>, ApiError>;
 
-/// Rejects the registration of a node that would let producers write to a copy, and drop its state, or that cannot read
-/// the tier. `features` have their highest levels.
+/// Rejects the registration of a Kafka node that would take the records in the tier for deleted, or would let producers write
+/// to a copy, and drop its state.
 pub(super) fn check_node<'a>(
     image: &Image,
-    mut features: impl Iterator<Item = (&'a str, i16)> + Clone,
+    mut features: impl Iterator<Item = &'a str>,
 ) -> Result<(), ApiError> {
-    super::tiering::check_node(image, features.clone())?;
-    if features.any(|(name, _)| name == KLAMM_FEATURE.0) {
+    if features.any(|name| name == KLAMM_FEATURE.0) {
         return Ok(());
     }
-    let Some(topic) = image.read_only_topic() else { return Ok(()) };
-    let name = &topic.name;
-    let state = topic.mirror_state().name();
-    let message = format!(
-        "Topic {name} is in {state} state, which Apache Kafka and older versions of klamm do not support. Promote it, \
-         or finish its restore, first."
-    );
+    let message = if let Some(topic) = image.tiered_topics().next()
+        && image.has_own_tiering()
+    {
+        format!("Topic {topic} is in klamm's tier, which Apache Kafka cannot read.")
+    } else if let Some(topic) = image.read_only_topic() {
+        format!(
+            "Topic {} is in {} state, which Apache Kafka does not support. Promote it, or finish its restore, first.",
+            topic.name,
+            topic.mirror_state().name()
+        )
+    } else {
+        return Ok(());
+    };
     // The response to a broker has no message.
     tracing::warn!("rejected the registration of a node: {message}");
     Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
@@ -78,7 +83,7 @@ fn unsupported_reason(context: &Context<'_>, voters: &[i32]) -> Option<String> {
     let others: Vec<String> = others.map(|id| id.to_string()).collect();
     (!others.is_empty()).then(|| {
         format!(
-            "the cluster has nodes that run Apache Kafka or an older klamm, and would drop the state of a copy: {}; \
+            "the cluster has nodes that run Apache Kafka, and would drop the state of a copy: {}; \
              replace or unregister them first",
             others.join(", ")
         )
@@ -492,15 +497,7 @@ fn described(topic: &Topic) -> DescribedMirrorTopic {
     }
 }
 
-impl DecisionResponse for AlterMirrorTopicResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.error_message) = rejection.fields();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(AlterMirrorTopicResponse, code and message);
 
 impl DecisionResponse for DescribeMirrorTopicsResponse {
     fn reject(&mut self, rejection: &ApiError) {

@@ -14,7 +14,7 @@ use klamm_protocol::messages::incremental_alter_configs_response::{self, Increme
 use klamm_protocol::{ApiError, ErrorCode, Request, Str};
 
 use super::decision::DecisionResponse;
-use super::{incarnation, topics};
+use super::topics;
 
 /// The operation SET of IncrementalAlterConfigs.
 const SET: i8 = 0;
@@ -25,9 +25,9 @@ pub(super) struct KeyCheck<'a> {
 }
 
 impl<'i> KeyCheck<'i> {
-    /// `None` if none of `other_nodes` runs Kafka: an older klamm has these keys too.
+    /// `None` if none of `other_nodes` has registered as Kafka.
     pub(super) fn new(image: &'i Image, other_nodes: &[i32]) -> Option<Self> {
-        let nodes = other_nodes.iter().filter(|id| incarnation::is_kafka(image, **id));
+        let nodes = other_nodes.iter().filter(|id| image.runs_klamm(**id) == Some(false));
         let kafka_nodes = nodes.map(ToString::to_string).collect::<Vec<_>>().join(", ");
         (!kafka_nodes.is_empty()).then_some(Self { image, kafka_nodes })
     }

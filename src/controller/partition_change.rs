@@ -354,7 +354,7 @@ impl<'a> PartitionChange<'a> {
 
     /// The replicas that had all committed records until an unclean shutdown, and have not got an empty log since.
     fn formerly_eligible(&self) -> Vec<i32> {
-        // Apache Kafka and earlier releases elect the last leader only if the list has no other entry.
+        // Apache Kafka elects the last leader only if the list has no other entry.
         let is_understood = self.voters_compare_logs
             && self.replicas.iter().all(|replica| self.image.supports_log_ends(*replica));
         if self.isr.len() >= self.min_isr() || !is_understood {

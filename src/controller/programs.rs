@@ -1,4 +1,4 @@
-//! The nodes of the cluster that run another program than this klamm.
+//! The nodes of the cluster that run another program than klamm.
 
 use super::Controller;
 use super::quorum::Membership;
@@ -9,7 +9,7 @@ impl Controller {
         self.shared.voter_ids.lock().clone()
     }
 
-    /// The brokers and voters that are not known to run this klamm. A standalone node has none.
+    /// The brokers and voters that are not known to run klamm. A standalone node has none.
     pub fn nodes_of_other_programs(&self) -> Vec<i32> {
         let mut nodes = self.image().nodes_of_other_programs(&self.voter_ids());
         // This node's own registration may be on its way.

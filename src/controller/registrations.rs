@@ -26,7 +26,7 @@ use klamm_protocol::messages::unregister_controller_request::UnregisterControlle
 use klamm_protocol::messages::unregister_controller_response::UnregisterControllerResponse;
 use klamm_protocol::{ApiError, ErrorCode};
 
-use super::decision::{Context, Decision, DecisionResponse};
+use super::decision::{Context, Decision, DecisionResponse, decision_response};
 use super::default_replicas::{drop_replicas_of, grow_internal_topics};
 use super::elections::{handle_unclean_shutdown, leave, leave_where};
 use super::mirror::check_node;
@@ -111,10 +111,7 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
         return invalid(format!("Unknown security protocol {}.", other.security_protocol));
     }
     check_size(request)?;
-    check_node(
-        context.image(),
-        request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version)),
-    )?;
+    check_node(context.image(), request.features.iter().map(|it| it.name.as_str()))?;
     check_duplicate_registration(context, request)?;
     check_directories(context, request)?;
     check_features(context, &request.features)
@@ -276,7 +273,7 @@ pub(super) fn register_controller(
             .collect(),
         ..RegisterControllerRecord::default()
     };
-    let features = request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version));
+    let features = request.features.iter().map(|it| it.name.as_str());
     if let Err(rejection) = check_node(context.image(), features) {
         response.reject(&rejection);
         return Decision { records: Vec::new(), response };
@@ -372,32 +369,6 @@ impl DecisionResponse for BrokerRegistrationResponse {
     }
 }
 
-impl DecisionResponse for ControllerRegistrationResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.error_message) = rejection.fields();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
-
-impl DecisionResponse for UnregisterControllerResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.error_message) = rejection.fields();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
-
-impl DecisionResponse for UnregisterBrokerResponse {
-    fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.error_message) = rejection.fields();
-    }
-
-    fn codes(&self) -> Vec<i16> {
-        vec![self.error_code]
-    }
-}
+decision_response!(ControllerRegistrationResponse, code and message);
+decision_response!(UnregisterControllerResponse, code and message);
+decision_response!(UnregisterBrokerResponse, code and message);

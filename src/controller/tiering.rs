@@ -1,9 +1,9 @@
-//! When a topic may be tiered, and which nodes may join a cluster that has such a topic.
+//! When a topic may be tiered, and what may then be done with it.
 
 use std::collections::BTreeMap;
 
 use klamm_config::{REMOTE_STORAGE_ENABLE, TIER_URL, Tiering, TopicConfig, check_end_of_tiering};
-use klamm_metadata::{Image, KLAMM_FEATURE, LEVEL_TIERING, Topic};
+use klamm_metadata::{Image, Topic};
 use klamm_protocol::mirror::MirrorState;
 use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::TopicName;
@@ -26,7 +26,7 @@ pub(super) fn check_settings(
     {
         return Ok(());
     }
-    let nodes = image.nodes_without_tiering(&context.quorum.voters).into_iter();
+    let nodes = image.nodes_of_other_programs(&context.quorum.voters).into_iter();
     let others: Vec<String> = nodes.filter(|id| *id != context.node_id).map(|id| id.to_string()).collect();
     let state = image.topic(name).map(|topic| topic.mirror_state());
     let why = if context.config.is_command() {
@@ -34,10 +34,7 @@ pub(super) fn check_settings(
     } else if context.config.tier.url.is_none() {
         format!("the cluster has no tier; start every node with --tier s3://BUCKET/PREFIX ({TIER_URL})")
     } else if !others.is_empty() {
-        format!(
-            "Apache Kafka or an older klamm runs on node {}; replace or unregister it first",
-            others.join(", ")
-        )
+        format!("Apache Kafka runs on node {}; replace or unregister it first", others.join(", "))
     } else if TopicName::new(name).is_ok_and(|name| name.is_internal()) {
         "it belongs to a coordinator".to_owned()
     } else if state == Some(MirrorState::Mirror) {
@@ -81,21 +78,4 @@ pub(super) fn check_new_replicas(
         )),
         _ => Ok(()),
     }
-}
-
-/// Rejects a node that would take the records in the tier for deleted. `features` have their highest levels.
-pub(super) fn check_node<'a>(
-    image: &Image,
-    mut features: impl Iterator<Item = (&'a str, i16)>,
-) -> Result<(), ApiError> {
-    let is_able = features.any(|(name, level)| name == KLAMM_FEATURE.0 && level >= LEVEL_TIERING);
-    let Some(topic) = image.tiered_topics().next().filter(|_| !is_able && image.has_own_tiering()) else {
-        return Ok(());
-    };
-    let message = format!(
-        "Topic {topic} is in klamm's tier, which Apache Kafka and older versions of klamm cannot read."
-    );
-    // The response to a broker has no message.
-    tracing::warn!("rejected the registration of a node: {message}");
-    Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
 }

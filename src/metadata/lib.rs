@@ -31,7 +31,7 @@ pub use cluster::{BrokerEndpoint, BrokerRegistration, VersionRange};
 pub use election_history::{ElectionHistory, ElectionSafety};
 pub use image::{ConfigResource, ConfigResourceType, Image, QuotaEntity};
 pub use mirror::Mirror;
-pub use programs::{KLAMM_FEATURE, LEVEL_TIERING, TIER_FEATURE, configured_features, tier_feature};
+pub use programs::{KLAMM_FEATURE, TIER_FEATURE, configured_features, tier_feature};
 pub use promises::{Promises, is_promise};
 pub use record::{MetadataRecord, RecordError};
 pub use replay::{Replay, ReplayError, records_of_file};

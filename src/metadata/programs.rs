@@ -12,12 +12,8 @@ use crate::Image;
 
 /// The feature that marks a klamm node: name, minimum and maximum level.
 pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_SETTINGS);
-/// From this level on, a node knows klamm's tiered storage.
-pub const LEVEL_TIERING: i16 = 2;
-/// From this level on, a broker keeps the cluster's [`crate::Promises`].
+/// From this level on, a broker has kept the cluster's [`crate::Promises`]. Lower ones are only in stored registrations.
 const LEVEL_PROMISES: i16 = 3;
-/// From this level on, a broker reports the ends of its leaderless logs, and a controller elects by them.
-const LEVEL_LOG_ENDS: i16 = 4;
 /// From this level on, a broker knows klamm's defaults for replicas, and registers the settings that override them.
 const LEVEL_SETTINGS: i16 = 5;
 /// Followed by a broker key. The maximum level is the key's value in the broker's file or flags.
@@ -83,33 +79,17 @@ impl Image {
     /// Whether every registration of the node, as a broker and as a controller, has [`KLAMM_FEATURE`]. `None` if it has
     /// no registration: controllers register only from `metadata.version` 3.7.
     pub fn runs_klamm(&self, node_id: i32) -> Option<bool> {
-        self.klamm_level(node_id).map(|level| level.is_some())
-    }
-
-    /// The highest level of [`KLAMM_FEATURE`] that all registrations of the node have.
-    fn klamm_level(&self, node_id: i32) -> Option<Option<i16>> {
         let (name, ..) = KLAMM_FEATURE;
-        let broker = self.broker(node_id).map(|broker| broker.features.get(name).map(|range| range.max));
-        let controller = self.controllers().get(&node_id).map(|controller| {
-            controller.features.iter().find(|it| it.name == name).map(|it| it.max_supported_version)
-        });
+        let broker = self.broker(node_id).map(|broker| broker.features.contains_key(name));
+        let controller =
+            self.controllers().get(&node_id).map(|it| it.features.iter().any(|it| it.name == name));
         broker.into_iter().chain(controller).min()
     }
 
     /// Whether the node takes part in electing the most complete replica. A node with both roles registers as a broker
     /// first, so that registration decides.
     pub fn supports_log_ends(&self, node_id: i32) -> bool {
-        let level = match self.broker(node_id) {
-            Some(_) => self.broker_level(node_id),
-            None => self.klamm_level(node_id).flatten(),
-        };
-        level >= Some(LEVEL_LOG_ENDS)
-    }
-
-    /// Like [`Image::nodes_of_other_programs`], with the versions of klamm that have no tiered storage.
-    pub fn nodes_without_tiering(&self, voters: &[i32]) -> Vec<i32> {
-        let nodes: BTreeSet<i32> = self.brokers().keys().chain(voters).copied().collect();
-        nodes.into_iter().filter(|&id| self.klamm_level(id).flatten() < Some(LEVEL_TIERING)).collect()
+        self.broker_level(node_id).is_some() || self.runs_klamm(node_id) == Some(true)
     }
 
     /// The brokers that apply their own retention, whatever the cluster has promised.
@@ -119,12 +99,12 @@ impl Image {
 
     /// Whether tiered topics are in klamm's tier, and not in that of Apache Kafka, which some broker would then run.
     pub fn has_own_tiering(&self) -> bool {
-        !self.brokers().is_empty() && self.nodes_without_tiering(&[]).is_empty()
+        !self.brokers().is_empty() && self.nodes_of_other_programs(&[]).is_empty()
     }
 
-    /// The registered brokers, fenced ones included, and the `voters` that are not known to run this klamm, in
-    /// ascending order. They run Apache Kafka or an older klamm. The image does not hold the voters, and it keeps the
-    /// registration of a controller that has left the quorum.
+    /// The registered brokers, fenced ones included, and the `voters` that are not known to run klamm, in
+    /// ascending order. The image does not hold the voters, and it keeps the registration of a controller that has left
+    /// the quorum.
     pub fn nodes_of_other_programs(&self, voters: &[i32]) -> Vec<i32> {
         let nodes: BTreeSet<i32> = self.brokers().keys().chain(voters).copied().collect();
         nodes.into_iter().filter(|&id| self.runs_klamm(id) != Some(true)).collect()

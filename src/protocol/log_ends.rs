@@ -27,7 +27,7 @@ pub enum ReplicaLog {
     Starting,
     /// The broker is unfenced, and its report has not arrived.
     Unanswered,
-    /// The broker runs Apache Kafka or an earlier klamm.
+    /// The broker runs Apache Kafka.
     Unsupported,
     Down,
 }

@@ -1,7 +1,7 @@
 //! The parts of brokers' error messages that clients recognize, because no error code tells as much.
 //!
-//! They are part of the protocol: unless noted, klamm has sent each since 0.4.0 or before, and its released clients look for them. The text
-//! around them may change. `tests/it/protocol/phrases.rs` checks that brokers still send them.
+//! They are part of the protocol, because released clients look for them. The text around them may change.
+//! `tests/it/protocol/phrases.rs` checks that brokers still send them.
 
 /// With POLICY_VIOLATION: the topic takes records once its restore, or its promotion, has finished.
 pub const BEING_RESTORED: &str = "is being restored";
@@ -9,7 +9,7 @@ pub const BEING_PROMOTED: &str = "is being promoted";
 
 /// With KAFKA_STORAGE_ERROR: the broker has written nothing of the batch.
 pub const DISK_FULL: &str = "disk is full";
-/// With [`DISK_FULL`], since 0.8.0: deleting records would not help.
+/// With [`DISK_FULL`]: deleting records would not help.
 pub const TOO_FEW_INODES: &str = "too few free inodes";
 
 /// The reasons for an invalid record, from klamm and from Apache Kafka. A single word could be a topic's name in another message.

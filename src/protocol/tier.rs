@@ -19,7 +19,7 @@ pub struct TierStatus {
     pub remote_bytes: Option<i64>,
     /// The size of the sealed segments that the tier lacks.
     pub upload_lag_bytes: i64,
-    /// The age of the oldest record that the tier lacks, or 0 if it lacks none. Version 0.2.0 does not tell.
+    /// The age of the oldest record that the tier lacks, or 0 if it lacks none. `None` if the log cannot be read.
     pub upload_lag_ms: Option<i64>,
     /// Why tiering has stopped.
     pub error: Option<String>,

@@ -108,8 +108,8 @@ fn addresses(endpoints: &[BrokerEndpoint], is_on_one_machine: bool) -> Vec<Addre
         .collect()
 }
 
-/// Whether the first address refuses connections and no other accepts one. The first is the inter-broker listener,
-/// except in the registrations of earlier klamm versions.
+/// Whether the first address refuses connections and no other accepts one. klamm registers its inter-broker listener
+/// first, but Apache Kafka need not.
 async fn is_dead(addresses: &[Address]) -> bool {
     let Some((first, others)) = addresses.split_first() else { return false };
     if try_connect(first, TIMEOUT).await != Some(false) {

@@ -160,9 +160,7 @@ async fn preview(
         Ok(previews) => previews,
         Err(error) => {
             if error.is_unsupported() || error.code() == Some(ErrorCode::UnsupportedVersion) {
-                output.warn(
-                    "the replicas cannot be compared while a node runs Apache Kafka or an earlier klamm",
-                );
+                output.warn("the replicas cannot be compared while a node runs Apache Kafka");
             } else {
                 output.warn(format_args!("the replicas cannot be compared: {error}"));
             }

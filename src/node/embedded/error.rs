@@ -36,7 +36,7 @@ pub enum EmbeddedError {
     Untrusted { dir: PathBuf, pid: Option<i32>, uid: u32 },
     /// `address` is where the lock holder serves clients, if it is a broker that has no socket in the directory.
     #[error(
-        "{} is in use by another process{}, which has not responded for {} (--timeout): it is suspended, an older klamm, \
+        "{} is in use by another process{}, which has not responded for {} (--timeout): it is suspended, \
         'verify --repair' or on another machine, or the file system has no sockets, so that only one command can write at a \
         time. Resume or stop it{}",
         dir.display(),

@@ -222,14 +222,8 @@ impl Connector {
 
     /// Returns false if no other process holds the lock.
     async fn sync_other(&self, outcome: Outcome) -> Result<bool, EmbeddedError> {
-        if outcome == Outcome::Rejected {
-            match self.other.request(Request::Flush).await {
-                // A klamm before 0.6.0 knows only the other request.
-                Err(EmbeddedError::Rejected { .. }) => {}
-                flushed => return Ok(flushed?.is_some()),
-            }
-        }
-        Ok(self.other.request(Request::Sync).await?.is_some())
+        let request = if outcome == Outcome::Rejected { Request::Flush } else { Request::Sync };
+        Ok(self.other.request(request).await?.is_some())
     }
 
     fn lacks_space(&self) -> bool {

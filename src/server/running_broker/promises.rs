@@ -37,9 +37,9 @@ pub(super) fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTr
     let partitions = || image.topics().iter().flat_map(|topic| topic.partitions.values());
     for id in image.brokers_without_promises().filter(|id| partitions().any(|it| it.replicas.contains(id))) {
         warnings.insert(format!(
-            "broker {id} runs Apache Kafka or an older klamm, and does not know that this cluster keeps its records: \
+            "broker {id} runs Apache Kafka, and does not know that this cluster keeps its records: \
             it deletes from its replicas by its own defaults, and from all replicas when it leads. Start it with \
-            log.retention.ms=-1 and offsets.retention.minutes=2147483647{}, or replace it by this klamm",
+            log.retention.ms=-1 and offsets.retention.minutes=2147483647{}, or replace it by klamm",
             if is_held { ", and check the topics' own retention and cleanup policy" } else { "" }
         ));
     }

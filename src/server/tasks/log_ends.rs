@@ -33,7 +33,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let current = Some((quorum_epoch, request.clone()));
         if current != reported && !request.partitions.is_empty() {
             let code = ErrorCode::from_wire(core.controller.report_log_ends(request).await.error_code);
-            // Apache Kafka and earlier releases elect without reports.
+            // Apache Kafka elects without reports.
             if code != ErrorCode::None && code != ErrorCode::UnsupportedVersion {
                 debug!(code = code.name(), "the controller rejected ReportLogEnds");
                 core.clock.wait(RETRY_PAUSE).await;

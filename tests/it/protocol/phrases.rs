@@ -11,22 +11,6 @@ use klamm_storage::disk::Shortage;
 use crate::support::in_process::{TestBroker, batch, batch_at, now_ms};
 
 #[test]
-fn the_wording_of_earlier_releases_is_recognized() {
-    for (phrase, message) in [
-        (BEING_RESTORED, "topic t is being restored; it is writable when `klamm restore` has finished"),
-        (BEING_RESTORED, "topic t is being restored; it is writable when 'klamm restore' has finished"),
-        (BEING_PROMOTED, "topic t is being promoted; if that was interrupted, run `klamm mirror promote`"),
-        (
-            BEING_PROMOTED,
-            "topic t is being promoted; if that was interrupted, run 'klamm mirror promote TOPIC",
-        ),
-        (DISK_FULL, "the disk is full: records are rejected until space is freed"),
-    ] {
-        assert!(message.contains(phrase), "{message}");
-    }
-}
-
-#[test]
 fn a_read_only_topic_and_a_full_disk_are_named_as_clients_expect() {
     assert!(MirrorState::Restore.remedy().contains(BEING_RESTORED));
     assert!(MirrorState::Stopping.remedy().contains(BEING_PROMOTED));

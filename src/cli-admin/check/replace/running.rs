@@ -73,8 +73,7 @@ pub(super) async fn settings(cluster: &Cluster, broker: Option<BrokerId>) -> Res
 pub(super) fn log_dirs(config: &BrokerConfig, running: &[LogDir]) -> Vec<Finding> {
     let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let is_listed = |path: &Path| {
-        // Earlier versions of klamm report a separate metadata directory too.
-        let mut listed = config.log_dirs.iter().chain([&config.metadata_log_dir]);
+        let mut listed = config.log_dirs.iter();
         listed.any(|dir| resolved(dir) == resolved(path) || (path.is_relative() && dir.ends_with(path)))
     };
     let finding = |LogDir { path, error, replicas, .. }: &LogDir| match error {

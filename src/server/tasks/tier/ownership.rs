@@ -15,7 +15,7 @@ impl Shared {
         let tier = self.core.remote.tier()?;
         let image = self.core.image();
         if !image.has_own_tiering() {
-            return Err(TierError::Cluster("a broker runs Apache Kafka or an older klamm".to_owned()));
+            return Err(TierError::Cluster("a broker runs Apache Kafka".to_owned()));
         }
         if !*self.is_acquired.lock() {
             self.acquire(tier, &image)?;

@@ -1,6 +1,6 @@
 //! Telling klamm's nodes from others, and the topic keys that only klamm has.
 
-use klamm_controller::{mark_incarnation, supported_features};
+use klamm_controller::supported_features;
 use klamm_protocol::messages::alter_configs_request::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
 };
@@ -22,7 +22,7 @@ const DELAY: &str = "klamm.delivery.delay.enable";
 const KAFKAS: Uuid = Uuid([0x44; 16]);
 
 /// Registers broker 9 without klamm's feature, and waits until every node lists it as another program.
-async fn register_other(nodes: &Nodes, incarnation_id: Uuid) {
+async fn register_kafka(nodes: &Nodes) {
     let feature = |(name, min_supported_version, max_supported_version): (&str, _, _)| Feature {
         name: name.into(),
         min_supported_version,
@@ -35,7 +35,7 @@ async fn register_other(nodes: &Nodes, incarnation_id: Uuid) {
     let request = BrokerRegistrationRequest {
         broker_id: 9,
         cluster_id: nodes.output_of(&["cluster", "id"], "").trim().into(),
-        incarnation_id,
+        incarnation_id: KAFKAS,
         listeners: vec![listener],
         features: supported_features().map(feature).collect(),
         log_dirs: vec![Uuid([9; 16])],
@@ -66,7 +66,7 @@ async fn klamms_own_topic_keys_are_rejected_while_kafka_is_registered() {
     let nodes = Nodes::start();
     let on = format!("{DELAY}=true");
     nodes.output_of(&["topics", "create", "before", "--config", &on], "");
-    register_other(&nodes, KAFKAS).await;
+    register_kafka(&nodes).await;
     let (_, listed) = run_json(&nodes, &["cluster", "nodes"]);
     let programs: Vec<_> = listed.iter().map(|node| node["program"].as_str()).collect();
     assert_eq!(programs, [Some("klamm"), Some("klamm"), Some("klamm"), None]);
@@ -110,8 +110,6 @@ async fn klamms_own_topic_keys_are_rejected_while_kafka_is_registered() {
 
     nodes.output_of(&["cluster", "unregister", "9", "--execute"], "");
     others_are(&nodes, &[]).await;
-    register_other(&nodes, mark_incarnation(KAFKAS, false)).await;
-    // An older klamm has the key.
     nodes.output_of(&["configs", "set", "topic:off", &on], "");
 }
 

@@ -130,14 +130,14 @@ fn a_suspended_holder_is_named_by_new_and_by_running_commands() {
 }
 
 #[test]
-fn a_holder_without_a_socket_is_named_as_an_older_klamm() {
+fn a_holder_without_a_socket_is_named_by_its_pid() {
     let dir = Dir::new();
     dir.output_of("produce a", "x\n");
     let _held = RealDisk::new().lock(&dir.path.join(".lock")).unwrap();
     let message = dir.run("produce a --timeout 300ms", "y\n").failed(1);
     assert!(
         message.contains(&format!("(pid {})", std::process::id()))
-            && message.contains("older klamm")
+            && message.contains("has not responded")
             && !message.contains("-b "),
         "{message}"
     );

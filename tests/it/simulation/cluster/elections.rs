@@ -221,7 +221,7 @@ impl World {
         if self.has_disk(partition, last_leader) {
             return true;
         }
-        let all_answer = self.nodes.iter().all(|node| !node.is_mute && !node.is_earlier_release);
+        let all_answer = self.nodes.iter().all(|node| !node.is_mute && !node.runs_kafka);
         all_answer && holders.has_original_disk(&self.agreed.newest())
     }
 }

@@ -115,8 +115,8 @@ fn the_most_complete_replica_leads_a_topic_with_unclean_elections() {
 }
 
 #[test]
-fn a_node_of_an_earlier_release_keeps_no_partition_offline() {
-    run(Simulation::with_seeds(5, 500), Scenario { has_earlier_release: true, ..OUTAGES });
+fn a_kafka_node_keeps_no_partition_offline() {
+    run(Simulation::with_seeds(5, 500), Scenario { has_kafka_node: true, ..OUTAGES });
 }
 
 #[test]

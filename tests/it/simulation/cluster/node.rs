@@ -17,8 +17,6 @@ use super::replica::Replica;
 use super::tier::Call;
 use crate::simulation::quorum::log::{Directory, MemoryLog};
 
-const LEVEL_WITHOUT_LOG_ENDS: i16 = 3;
-
 /// Who asked the active controller, and is answered once it is agreed on.
 #[derive(Debug)]
 pub struct Waiter {
@@ -78,7 +76,7 @@ pub struct Node {
     pub wants_stop: bool,
     /// It fails to report its log ends.
     pub is_mute: bool,
-    pub is_earlier_release: bool,
+    pub runs_kafka: bool,
     /// Its last request for an ISR, while it waits for the response.
     pub isr_number: u64,
     /// Partitions, by bit, that have something to propose.
@@ -118,7 +116,7 @@ impl Node {
             is_open: false,
             wants_stop: false,
             is_mute: false,
-            is_earlier_release: false,
+            runs_kafka: false,
             isr_number: 0,
             proposing: 0,
             proposed: Vec::new(),
@@ -142,17 +140,15 @@ impl Node {
         let feature = |(name, min, max): (&str, i16, i16)| Feature {
             name: name.into(),
             min_supported_version: min,
-            max_supported_version: if self.is_earlier_release && name == KLAMM_FEATURE.0 {
-                LEVEL_WITHOUT_LOG_ENDS
-            } else {
-                max
-            },
+            max_supported_version: max,
             ..Feature::default()
         };
         let promises = klamm_metadata::Promises::default();
         let (tier, _, hash) = klamm_metadata::tier_feature(super::tier::URL);
         let configured = [(tier.to_owned(), hash)];
-        let features = klamm_controller::broker_features(&configured, &promises).map(feature);
+        let features = klamm_controller::broker_features(&configured, &promises);
+        let features =
+            features.filter(|(name, ..)| !self.runs_kafka || *name != KLAMM_FEATURE.0).map(feature);
         BrokerRegistrationRequest {
             broker_id: id,
             cluster_id: cluster_id.into(),

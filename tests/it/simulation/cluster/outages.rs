@@ -83,7 +83,7 @@ impl World {
             None => ReplicaLog::Replaced,
         };
         let request = log_ends_request(&state.applied, node as i32 + 1, broker_epoch, log_of);
-        if request.partitions.is_empty() || state.is_earlier_release {
+        if request.partitions.is_empty() || state.runs_kafka {
             return;
         }
         if state.is_mute {

@@ -114,8 +114,8 @@ pub struct Scenario {
     pub elects_uncleanly: bool,
     /// The topic has `flush.messages=1` and `min.insync.replicas=2`. No acknowledged record may be lost, and no operator helps.
     pub is_durable: bool,
-    /// The first node reports no log ends, and says so when it registers.
-    pub has_earlier_release: bool,
+    /// The first node reports no log ends, and registers as Apache Kafka does.
+    pub has_kafka_node: bool,
 }
 
 pub const PLAIN: Scenario = Scenario {
@@ -127,7 +127,7 @@ pub const PLAIN: Scenario = Scenario {
     has_files: false,
     elects_uncleanly: false,
     is_durable: false,
-    has_earlier_release: false,
+    has_kafka_node: false,
 };
 pub const PURSUED: Scenario = Scenario { is_pursued: true, ..PLAIN };
 /// Long enough for segments to be uploaded and to expire.

@@ -145,7 +145,7 @@ impl World {
             is_encoded: seed.is_multiple_of(16),
             steps: 0,
         };
-        world.nodes[0].is_earlier_release = scenario.has_earlier_release;
+        world.nodes[0].runs_kafka = scenario.has_kafka_node;
         for node in 0..world.nodes.len() {
             world.start(node);
         }
