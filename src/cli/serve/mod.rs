@@ -287,9 +287,6 @@ fn bootstrap_certificates(dir: Option<&Path>, layers: &Layers) -> BootstrapCerti
         BrokerConfig::load(Layers { tls: Some(own.certificates().clone()), ..layers.clone() })
     {
         own.keep_given_trust(&config);
-        if layers.dirs.is_empty() {
-            own.keep_old_node_file(&config);
-        }
     }
     own
 }

@@ -82,25 +82,6 @@ impl BootstrapCertificates {
         }
     }
 
-    /// Uses a `node.pem` beside the authority, where releases up to 0.4.0 put it without `-d`, if `config` names it or
-    /// it still fits this node. Its renewal goes to the log directory, because other nodes may share the old place.
-    pub fn keep_old_node_file(&mut self, config: &BrokerConfig) {
-        let old = self.dir.join(NODE_FILE);
-        let fits = || {
-            let issued = fs::read_to_string(&old).ok()?;
-            let authority =
-                Authority::read(&fs::read_to_string(self.dir.join("authority.pem")).ok()?).ok()?;
-            Some(authority.still_holds(
-                &issued,
-                &hosts(config, addresses_of_machine),
-                SystemClock::new().now_ms(),
-            ))
-        };
-        if has_key_file(config, &old) || (!self.certificates.node.exists() && fits() == Some(true)) {
-            self.certificates.node = old;
-        }
-    }
-
     /// Where the files for clients are written.
     pub fn clients_dir(&self) -> &Path {
         &self.clients_dir

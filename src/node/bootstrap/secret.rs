@@ -35,62 +35,49 @@ pub enum SecretError {
 
 /// What generated passwords are derived from.
 #[derive(Debug)]
-pub struct PasswordSecrets {
-    current: Secret,
-    /// The authority, if an earlier version may have derived passwords from it.
-    legacy: Option<Secret>,
-}
+pub struct PasswordSecrets(Secret);
 
 impl PasswordSecrets {
     /// For a node that shares its passwords with no other.
     pub fn random() -> Self {
-        Self { current: Secret::generate(random::bytes()), legacy: None }
+        Self(Secret::generate(random::bytes()))
     }
 
     /// Reads the secret in `dir`. `is_shared`: this node authenticates to others with a derived password.
     pub(super) fn read(dir: &Path, authority: &str, is_shared: bool) -> Result<Self, SecretError> {
         let path = dir.join(FILE);
-        let legacy =
-            (!authority.starts_with(AUTHORITY_HEAD.trim_end())).then(|| without_white_space(authority));
-        let current = match (fs::read_to_string(&path), &legacy) {
-            (Ok(text), _) => without_white_space(&text),
-            (Err(error), _) if error.kind() != io::ErrorKind::NotFound => {
+        let secret = match fs::read_to_string(&path) {
+            Ok(text) => without_white_space(&text),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(SecretError::File { path, error });
             }
             _ if !is_shared => Secret::generate(random::bytes()),
-            (_, None) => return Err(SecretError::Missing(path.display().to_string())),
-            (_, Some(legacy)) => {
+            _ if authority.starts_with(AUTHORITY_HEAD.trim_end()) => {
+                return Err(SecretError::Missing(path.display().to_string()));
+            }
+            _ => {
                 warn!(
                     "the password between nodes is derived from authority.pem: to replace it, stop all nodes and give each \
                     the same {}, made with 'head -c 32 /dev/urandom | base64'",
                     path.display()
                 );
-                legacy.clone()
+                without_white_space(authority)
             }
         };
-        if current.reveal().len() < LENGTH_MIN {
+        if secret.reveal().len() < LENGTH_MIN {
             return Err(SecretError::TooShort(path.display().to_string()));
         }
-        Ok(Self { current, legacy })
+        Ok(Self(secret))
     }
 
     pub(super) fn password(&self, user: &str) -> Secret {
-        derive(&self.current, user)
-    }
-
-    /// The password that an earlier version generated for the user.
-    pub(super) fn legacy_password(&self, user: &str) -> Option<Secret> {
-        self.legacy.as_ref().map(|secret| derive(secret, user))
+        self.0.password_for(&format!("user {user}"))
     }
 }
 
 /// Creates the secret at `path`, unless there is one.
 pub(super) fn create(path: &Path) -> io::Result<()> {
     create_secret_file(path, &format!("{}\n", Secret::generate(random::bytes()).reveal()))
-}
-
-fn derive(secret: &Secret, user: &str) -> Secret {
-    secret.password_for(&format!("user {user}"))
 }
 
 /// A copy of a file may have different line endings.

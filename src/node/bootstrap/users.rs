@@ -42,8 +42,6 @@ struct ResolvedUser {
     login: ClientLogin,
     /// The password was given explicitly, so it replaces the stored credential.
     is_given: bool,
-    /// What an earlier version derived from the certificate authority.
-    legacy_password: Option<Secret>,
     /// The stored credential is for a different password.
     is_outdated: bool,
     files: ClientFiles,
@@ -74,14 +72,7 @@ impl BootstrapUsers {
             let in_file = || Some(known.iter().find(|login| login.user == name)?.password.clone());
             let password = password.or_else(in_file).unwrap_or_else(|| secrets.password(&name));
             let files = ClientFiles::of(dir, (position > 0).then_some(name.as_str()));
-            let legacy_password = secrets.legacy_password(&name);
-            ResolvedUser {
-                login: ClientLogin { user: name, password },
-                is_given,
-                legacy_password,
-                is_outdated: false,
-                files,
-            }
+            ResolvedUser { login: ClientLogin { user: name, password }, is_given, is_outdated: false, files }
         });
         Self { users: users.collect(), inter_broker_password: secrets.password(NODE_USER) }
     }
@@ -96,7 +87,6 @@ impl BootstrapUsers {
         let mut has_changed = false;
         for user in &mut self.users {
             let image = core.image();
-            user.keep_legacy_password(&image);
             let ClientLogin { user: name, password } = &user.login;
             let fits = |hash| fits(&image, hash, name, password);
             let is_known =
@@ -145,28 +135,6 @@ impl BootstrapUsers {
             files.write(endpoints, tls, Some((login, Hash::Sha512)), replace_with_mode)?;
         }
         Ok(self.users.iter().find(|user| !user.is_outdated).map(|user| user.files.clone()))
-    }
-}
-
-impl ResolvedUser {
-    /// Keeps a password that an earlier version generated, even if the user's file is gone, and warns of it.
-    fn keep_legacy_password(&mut self, image: &Image) {
-        let (name, Some(legacy)) = (&self.login.user, self.legacy_password.take()) else { return };
-        if !self.is_given && Hash::ALL.into_iter().any(|hash| fits(image, hash, name, &legacy)) {
-            self.login.password = legacy.clone();
-        }
-        if self.login.password == legacy {
-            warn!(
-                "the password of user {name} is derived from authority.pem: replace it with {}",
-                suggest!(
-                    "users passwd {} --generate --client-files {} -F {}",
-                    name,
-                    self.files.java.parent().unwrap_or(Path::new(".")).display(),
-                    self.files.java.display()
-                )
-                .without_target()
-            );
-        }
     }
 }
 

@@ -57,7 +57,7 @@ fn directories_with_the_same_authority_have_different_passwords() {
 }
 
 #[test]
-fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
+fn a_derived_password_stays_valid_without_its_client_files() {
     let root = tempfile::tempdir().unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     let dir = root.path();
@@ -68,8 +68,8 @@ fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
     run(klamm().args(["users", "add", "anna", "-d"]).arg(dir).arg("--password-file").arg(file.path()))
         .succeeded();
     let server = Server::at(dir, &FLAGS);
-    assert!(password_in(dir) == password && logs_in(dir, "anna", &password));
-    assert!(server.stop().contains("the password of user anna is derived from authority.pem"));
+    assert!(logs_in(dir, "anna", &password));
+    assert!(server.stop().contains("user anna has a different password than the one in"));
 }
 
 #[test]

@@ -78,12 +78,10 @@ fn the_files_follow_a_log_directory_from_any_source() {
     };
     serve(&["--environment", "--tls"]);
     assert!(has("first/authority.pem") && has("first/client.properties"));
-    // A node.pem beside the authority is used while it fits, and never replaced there.
+    // A node.pem beside the authority belongs to another node.
     let old = fs::read(root.path().join("first/node.pem")).unwrap();
     fs::write(root.path().join("file"), "log.dirs=second").unwrap();
     serve(&["--config=file", "--tls=first"]);
-    assert!(!has("second/node.pem"));
-    serve(&["--config=file", "--tls=first", "--advertise=127.0.0.2:0"]);
     assert!(has("second/node.pem") && !has("second/ca.pem"));
     assert_eq!(fs::read(root.path().join("first/node.pem")).unwrap(), old);
 }
