@@ -60,7 +60,7 @@ impl Store {
             let partition = TopicPartition::new(TopicName::new(&offset.topic).ok()?, offset.partition);
             Some(self.logs.get(&partition).ok()?.log.log_end_offset().0)
         });
-        // Version 0.2.0 left tiered topics out, and kept their offsets only in the list of the run.
+        // The offsets of a topic that is only in the tier stay in the lists of the runs.
         groups.retain(|offset| self.catalog.topics.contains_key(&offset.topic));
         // A share group must not be loaded without its state.
         let mut has_changed = false;

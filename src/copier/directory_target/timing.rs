@@ -30,11 +30,7 @@ impl Timing {
     }
 
     pub(super) fn of(run: &Run) -> Self {
-        // Versions up to 0.4.0 store no interval.
-        let previous = run.earlier_success.filter(|(number, _)| number + 1 == run.number);
-        let interval_ms =
-            run.interval_ms.or(previous.map(|(_, time_ms)| run.time_ms.saturating_sub(time_ms)));
-        Self { time_ms: run.time_ms, interval_ms, jump: run.clock_jump }
+        Self { time_ms: run.time_ms, interval_ms: run.interval_ms, jump: run.clock_jump }
     }
 
     pub(super) fn suspension(&self) -> Option<ClockJump> {

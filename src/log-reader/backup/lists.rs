@@ -324,31 +324,10 @@ pub enum OmittedKind {
     Other,
 }
 
-impl Omitted {
-    /// Versions up to 0.2.0 stored only sentences, in these words.
-    fn of_earlier_version(sentence: &str) -> Self {
-        let beginnings = [
-            ("topic ", OmittedKind::Topic),
-            ("the settings of topic ", OmittedKind::TopicSettings),
-            ("user ", OmittedKind::User),
-            ("users ", OmittedKind::User),
-        ];
-        let parse = |(beginning, kind): (&str, OmittedKind)| {
-            let rest = sentence.strip_prefix(beginning)?;
-            let subject = rest.split_once(" is not copied").or(rest.split_once(" are not copied"));
-            Some(Self { kind, name: subject.map_or("", |(name, _)| name).to_owned() })
-        };
-        beginnings.into_iter().find_map(parse).unwrap_or_default()
-    }
-}
-
 impl Run {
     /// Each sentence of `skipped`, with its subject.
-    pub fn omissions(&self) -> impl Iterator<Item = (Omitted, &str)> {
-        self.skipped.iter().enumerate().map(|(at, sentence)| {
-            let omitted = self.omitted.get(at).cloned();
-            (omitted.unwrap_or_else(|| Omitted::of_earlier_version(sentence)), sentence.as_str())
-        })
+    pub fn omissions(&self) -> impl Iterator<Item = (&Omitted, &str)> {
+        self.omitted.iter().zip(self.skipped.iter().map(String::as_str))
     }
 
     pub fn has_succeeded(&self) -> bool {
@@ -432,8 +411,10 @@ mod tests {
         });
         let run: Run = serde_json::from_value(written.clone()).unwrap();
         assert!(!run.catalog.topics["old.1.t"].is_current());
+        assert_eq!(serde_json::to_value(&run).unwrap(), written);
+        let run = Run { earlier_success: Some((1, 2)), ..run }.upgrade();
         let anna = Omitted { kind: OmittedKind::User, name: "anna".to_owned() };
-        assert_eq!(Vec::from_iter(run.omissions()), [(anna, "user anna is not copied")]);
-        assert_eq!(serde_json::to_value(run).unwrap(), written);
+        assert_eq!(Vec::from_iter(run.omissions()), [(&anna, "user anna is not copied")]);
+        assert_eq!(run.interval_ms, Some(3));
     }
 }

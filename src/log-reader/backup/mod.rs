@@ -3,6 +3,7 @@
 //! The [`Catalog`] says what the directory has now, and is written before the logs need it. A [`Run`] says what was
 //! synced at one time, and is written after them. The logs may go on beyond the last run.
 
+mod earlier;
 mod lists;
 
 use std::io;
@@ -68,7 +69,7 @@ impl Backup {
 
     /// `None` if there is no such run, or its list is no longer kept.
     pub fn run(&self, number: u64) -> Result<Option<Run>, BackupError> {
-        read(&*self.disk, &self.path.join(run_file_name(number)))
+        Ok(read(&*self.disk, &self.path.join(run_file_name(number)))?.map(Run::upgrade))
     }
 
     /// `None` if the first run has not ended yet.

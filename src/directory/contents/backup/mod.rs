@@ -392,11 +392,7 @@ impl Reader<'_> {
             from: it.start,
             to: it.end,
         };
-        // An older klamm has only noted that it could not read them.
-        let unread = Omitted { kind: OmittedKind::TopicSettings, name: name.to_string() };
-        let is_unread = listed.settings.is_empty()
-            && !listed.has_unread_settings
-            && self.run.omissions().any(|(it, _)| it == unread);
+        let is_unread = self.run.lacks_settings(name.as_str(), listed);
         let mut stored = StoredTopic {
             topic: Topic {
                 name: name.clone(),
