@@ -16,8 +16,8 @@
 //! 5. Producer ids come from [`StepContext::producer_ids`], a pool that the caller fills with blocks from the
 //!    controller. If it is empty, [`Effects::needs_producer_ids`] is set, nothing has changed, and the requests are
 //!    returned in [`Effects::deferred`]: resubmit them once there are ids, or fail them ([`Request::error_response`]).
-//! 6. If an append fails, discard the shard and load it again. Fail its pending requests with [`append_error`], and
-//!    drop the results of its markers.
+//! 6. If an append fails, discard the shard and load it again. Fail its pending requests, and drop the results of
+//!    its markers.
 //!
 //! | module | contents |
 //! |---|---|
@@ -51,17 +51,9 @@ pub use add_partitions::{join_results, reject_partitions, split_request};
 pub use api::{
     ClientRequest, Effects, Marker, MarkerId, MarkerResponse, MarkerResult, Request, Response, StepContext,
 };
-pub use errors::append_error;
 pub use history::{TransactionHistory, Verdict};
 pub use klamm_config::TransactionSettings;
 pub use log::{batches_of, replay};
 pub use records::{RecordError, TransactionRecord};
 pub use shard::Shard;
 pub use transaction::{Partition, Status, Transaction};
-
-use super::partition::group_partition;
-
-/// The partition of `__transaction_state` for a transactional id; the same hash as for groups.
-pub fn transaction_partition(transactional_id: &str, partitions: i32) -> i32 {
-    group_partition(transactional_id, partitions)
-}

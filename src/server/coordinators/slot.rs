@@ -527,3 +527,21 @@ impl<S: Shard> std::fmt::Debug for Coordinators<S> {
         write!(f, "coordinators of {} partitions", self.slots.read().len())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_errors_become_coordinator_errors() {
+        for (error, code) in [
+            (PartitionError::Deleted, ErrorCode::CoordinatorNotAvailable),
+            (PartitionError::NotEnoughReplicasAfterAppend, ErrorCode::CoordinatorNotAvailable),
+            (PartitionError::NotLeader, ErrorCode::NotCoordinator),
+            (PartitionError::Offline, ErrorCode::NotCoordinator),
+            (PartitionError::Busy, ErrorCode::ReplicaNotAvailable),
+        ] {
+            assert_eq!(code_of(&error), code, "{error}");
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use klamm_protocol::ErrorCode;
 
 use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V1, END_TXN_V2, Fixture};
-use crate::transactions::{MarkerResponse, MarkerResult, Status, append_error};
+use crate::transactions::{MarkerResponse, MarkerResult, Status};
 
 #[test]
 fn a_transaction_completes_when_every_partition_has_its_marker() {
@@ -132,22 +132,4 @@ fn a_transaction_whose_topics_are_deleted_completes_immediately() {
     assert_eq!(fixture.known().status, Status::Ongoing);
     fixture.end(END_TXN_V2, producer, true).unwrap();
     assert_eq!((fixture.known().status, fixture.markers.len()), (Status::CompleteCommit, 0));
-}
-
-#[test]
-fn append_errors_map_to_coordinator_errors() {
-    use ErrorCode::{CoordinatorNotAvailable, NotCoordinator, UnknownServerError};
-    for (code, reported) in [
-        (ErrorCode::UnknownTopicOrPartition, CoordinatorNotAvailable),
-        (ErrorCode::NotEnoughReplicas, CoordinatorNotAvailable),
-        (ErrorCode::NotEnoughReplicasAfterAppend, CoordinatorNotAvailable),
-        (ErrorCode::RequestTimedOut, CoordinatorNotAvailable),
-        (ErrorCode::NotLeaderOrFollower, NotCoordinator),
-        (ErrorCode::KafkaStorageError, NotCoordinator),
-        (ErrorCode::MessageTooLarge, UnknownServerError),
-        (ErrorCode::RecordListTooLarge, UnknownServerError),
-        (ErrorCode::CorruptMessage, ErrorCode::CorruptMessage),
-    ] {
-        assert_eq!(append_error(code), reported, "{code:?}");
-    }
 }

@@ -4,16 +4,7 @@ use bytes::Bytes;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 
 use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V1, END_TXN_V2, Fixture};
-use crate::transactions::{
-    MarkerResult, RecordError, Shard, Status, TransactionRecord, transaction_partition,
-};
-
-#[test]
-fn transactional_ids_hash_to_kafkas_partitions() {
-    // String.hashCode: "a" is 97; that of "polygenelubricants" is the least integer.
-    assert_eq!(transaction_partition("a", 50), 47);
-    assert_eq!(transaction_partition("polygenelubricants", 50), 0);
-}
+use crate::transactions::{MarkerResult, RecordError, Shard, Status, TransactionRecord};
 
 #[test]
 fn values_have_the_version_that_the_cluster_agreed_on() {
@@ -63,7 +54,6 @@ fn transactional_ids_are_text_and_nothing_else() {
         let request = InitProducerIdRequest { transactional_id: Some(id.into()), ..Default::default() };
         assert!(fixture.init_with(5, request, None).is_ok());
         assert!(fixture.loaded().transaction(id).is_some(), "{id:?}");
-        assert!((0..50).contains(&transaction_partition(id, 50)));
     }
 }
 
