@@ -48,7 +48,7 @@ impl FromStr for Partitioner {
 #[derive(Debug)]
 pub(crate) struct PartitionChooser {
     partitioner: Partitioner,
-    random: Random,
+    random: fastrand::Rng,
     next: usize,
     sticky: Option<usize>,
 }
@@ -56,8 +56,7 @@ pub(crate) struct PartitionChooser {
 impl PartitionChooser {
     /// `seed` initializes the sticky and random choices.
     pub(crate) fn new(partitioner: Partitioner, seed: u64) -> Self {
-        let random = Random(seed | 1);
-        Self { partitioner, random, next: 0, sticky: None }
+        Self { partitioner, random: fastrand::Rng::with_seed(seed), next: 0, sticky: None }
     }
 
     /// Chooses one of `count` partitions, which must be positive. `usable` says whether a partition has a leader. Keys
@@ -103,22 +102,8 @@ impl PartitionChooser {
     }
 
     fn random_usable(&mut self, count: usize, usable: &impl Fn(usize) -> bool) -> usize {
-        let chosen = self.random.below(count);
+        let chosen = self.random.usize(..count);
         (chosen..chosen + count).map(|n| n % count).find(|&n| usable(n)).unwrap_or(chosen)
-    }
-}
-
-/// xorshift64*; not cryptographically secure.
-#[derive(Debug)]
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, count: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        let high = self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33;
-        high as usize % count
     }
 }
 

@@ -3,7 +3,6 @@
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use thiserror::Error;
 use x509_parser::asn1_rs::{Any, Tag, ToDer as _};
@@ -114,12 +113,7 @@ fn print_attribute(id: &str, value: &Any<'_>) -> String {
             format!("{keyword}={}", escape(&String::from_utf8_lossy(value.data)))
         }
         keyword => {
-            let mut printed = format!("{}=#", keyword.unwrap_or(id));
-            for byte in value.to_der_vec().unwrap_or_default() {
-                // Writing to a `String` cannot fail.
-                let _ = write!(printed, "{byte:02x}");
-            }
-            printed
+            format!("{}=#{}", keyword.unwrap_or(id), hex::encode(value.to_der_vec().unwrap_or_default()))
         }
     }
 }
@@ -194,8 +188,8 @@ mod tests {
         ("30183116301406035504030c0d615f624063256426657c667e67", "CN=a_b@c%d&e|f~g"),
     ];
 
-    fn bytes(hex: &str) -> Vec<u8> {
-        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+    fn bytes(digits: &str) -> Vec<u8> {
+        hex::decode(digits).unwrap()
     }
 
     #[test]

@@ -50,7 +50,11 @@ impl TextForm {
     pub(super) fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         match self {
             Self::Raw => out.extend_from_slice(bytes),
-            Self::Hex => out.extend(bytes.iter().flat_map(|&byte| hex_digits(byte))),
+            Self::Hex => {
+                let start = out.len();
+                out.resize(start + 2 * bytes.len(), 0);
+                hex::encode_to_slice(bytes, &mut out[start..]).map_err(|error| error.to_string())?;
+            }
             Self::Base64 => out.extend_from_slice(STANDARD.encode(bytes).as_bytes()),
             Self::Base64Raw => out.extend_from_slice(STANDARD_NO_PAD.encode(bytes).as_bytes()),
             Self::Base64Url => out.extend_from_slice(URL_SAFE_NO_PAD.encode(bytes).as_bytes()),
@@ -77,7 +81,7 @@ impl TextForm {
     pub(super) fn read(self, text: &[u8]) -> Result<Vec<u8>, String> {
         match self {
             Self::Raw => Ok(text.to_vec()),
-            Self::Hex => unhex(text).ok_or_else(|| "not hexadecimal".to_owned()),
+            Self::Hex => hex::decode(text).map_err(|_| "not hexadecimal".to_owned()),
             Self::Base64 | Self::Base64Raw => {
                 let engine = if text.ends_with(b"=") { &STANDARD } else { &STANDARD_NO_PAD };
                 engine.decode(text).map_err(|error| format!("not base64: {error}"))
@@ -90,19 +94,6 @@ impl TextForm {
                 .map_err(|error| format!("not a JSON string: {error}")),
         }
     }
-}
-
-fn hex_digits(byte: u8) -> [u8; 2] {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]
-}
-
-fn unhex(text: &[u8]) -> Option<Vec<u8>> {
-    let digit = |byte: u8| (byte as char).to_digit(16).map(|digit| digit as u8);
-    if !text.len().is_multiple_of(2) {
-        return None;
-    }
-    text.as_chunks().0.iter().map(|&[high, low]| Some(digit(high)? << 4 | digit(low)?)).collect()
 }
 
 impl NumberForm {

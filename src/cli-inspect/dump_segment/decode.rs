@@ -58,16 +58,12 @@ impl DecoderClass {
             Self::Text => Rendered::Text(java_text(bytes)),
             Self::Number(number) => Rendered::text(match number.decode(bytes) {
                 Ok(printed) => printed.to_string(),
-                Err(_) if number == Number::Integer => format!("not an integer: {}", hex(bytes)),
-                Err(_) => format!("not a {}: {}", number.name(), hex(bytes)),
+                Err(_) if number == Number::Integer => format!("not an integer: {}", hex::encode(bytes)),
+                Err(_) => format!("not a {}: {}", number.name(), hex::encode(bytes)),
             }),
-            Self::Hex => Rendered::text(hex(bytes)),
+            Self::Hex => Rendered::text(hex::encode(bytes)),
         }
     }
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -185,17 +185,8 @@ pub fn producer_state(
 
 /// A batch of random letters, which compresses roughly like text.
 fn batch(spec: &BatchSpec, producer: ProducerState) -> anyhow::Result<Bytes> {
-    let mut random = 0x9e37_79b9_7f4a_7c15u64;
-    let mut text = |length: usize| -> Vec<u8> {
-        (0..length)
-            .map(|_| {
-                random ^= random << 13;
-                random ^= random >> 7;
-                random ^= random << 17;
-                b'a' + (random % 26) as u8
-            })
-            .collect()
-    };
+    let mut random = fastrand::Rng::with_seed(0);
+    let mut text = |length: usize| -> Vec<u8> { (0..length).map(|_| random.u8(b'a'..=b'z')).collect() };
     let now_ms = SystemClock::new().now_ms();
     let mut builder = BatchBuilder::new(Compression::new(spec.codec)).by(producer);
     for _ in 0..spec.records {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use indicatif::HumanCount;
 use klamm_cli_base::output::Output;
 use klamm_types::{ByteSize, print_duration};
 use serde::Serialize;
@@ -136,19 +137,6 @@ fn round(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
-/// `1234567` as `1,234,567`.
-fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
 impl Report {
     pub fn print(&self, json: bool, output: &mut Output) -> std::io::Result<()> {
         let rate = |count: u64| count as f64 / self.seconds.max(1e-9);
@@ -161,8 +149,8 @@ impl Report {
             }
             return output.json(&object);
         }
-        let requests = thousands(self.requests);
-        let requests_per_second = thousands(rate(self.requests) as u64);
+        let requests = HumanCount(self.requests);
+        let requests_per_second = HumanCount(rate(self.requests) as u64);
         if self.bench == "connect" {
             output.line(format_args!("opened      {requests} connections, {:.2} s", self.seconds))?;
             output.line(format_args!("throughput  {requests_per_second} connections/s"))?;
@@ -175,13 +163,13 @@ impl Report {
             let unit = if self.bench == "transactions" { "transactions" } else { "requests" };
             output.line(format_args!(
                 "{verb:<12}{} records in {requests} {unit}, {:.1} MB, {:.2} s",
-                thousands(self.records),
+                HumanCount(self.records),
                 self.bytes as f64 / 1e6,
                 self.seconds
             ))?;
             output.line(format_args!(
                 "throughput  {} records/s, {:.1} MB/s, {requests_per_second} {unit}/s",
-                thousands(rate(self.records) as u64),
+                HumanCount(rate(self.records) as u64),
                 rate(self.bytes) / 1e6,
             ))?;
         }
@@ -218,14 +206,6 @@ impl ProcessUse {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_are_grouped_by_three() {
-        let cases = [(0, "0"), (999, "999"), (1_000, "1,000"), (1_234_567, "1,234,567")];
-        for (number, text) in cases {
-            assert_eq!(thousands(number), text);
-        }
-    }
 
     #[test]
     fn percentiles_come_in_microseconds() {

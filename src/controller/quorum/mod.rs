@@ -213,7 +213,7 @@ impl<L: QuorumLog> Quorum<L> {
             high_watermark: None,
             is_caught_up: false,
             heard_quorum_ms: now_ms,
-            random: SeededRandom::new(options.seed),
+            random: SeededRandom(fastrand::Rng::with_seed(options.seed)),
             calls: Calls::default(),
             link_bytes_max: usize::MAX,
             outputs: Vec::new(),

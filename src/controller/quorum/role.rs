@@ -94,27 +94,14 @@ impl Votes {
     }
 }
 
-/// A seeded generator (SplitMix64), so that simulations are reproducible.
+/// Seeded, so that simulations are reproducible.
 #[derive(Debug, Clone)]
-pub(super) struct SeededRandom(u64);
+pub(super) struct SeededRandom(pub(super) fastrand::Rng);
 
 impl SeededRandom {
-    pub(super) fn new(seed: u64) -> Self {
-        Self(seed)
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
     /// A number in `0..bound`, or 0 if that range is empty.
     pub(super) fn below(&mut self, bound: i64) -> i64 {
-        let Some(bound) = u64::try_from(bound).ok().filter(|bound| *bound > 0) else { return 0 };
-        i64::try_from(self.next() % bound).unwrap_or(0)
+        self.0.i64(0..bound.max(1))
     }
 }
 

@@ -97,7 +97,7 @@ struct Inner {
     sessions: HashMap<i32, Entry>,
     by_use: BTreeSet<(i64, i32)>,
     by_priority: BTreeSet<(Priority, i32)>,
-    random: u64,
+    random: fastrand::Rng,
 }
 
 #[derive(Debug)]
@@ -180,7 +180,7 @@ impl SessionCache {
             sessions: HashMap::new(),
             by_use: BTreeSet::new(),
             by_priority: BTreeSet::new(),
-            random: seed,
+            random: fastrand::Rng::with_seed(seed),
         };
         Self { inner: Mutex::new(inner) }
     }
@@ -361,11 +361,8 @@ impl Inner {
 
     fn unused_id(&mut self) -> i32 {
         loop {
-            // SplitMix64. It only has to keep consecutive ids from colliding.
-            self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-            let id = i32::try_from(mixed >> 33).unwrap_or(i32::MAX);
-            if id != NO_SESSION && !self.sessions.contains_key(&id) {
+            let id = self.random.i32(NO_SESSION + 1..);
+            if !self.sessions.contains_key(&id) {
                 return id;
             }
         }

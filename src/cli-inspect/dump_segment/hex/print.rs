@@ -9,7 +9,6 @@ use serde_json::json;
 
 use super::excerpt;
 use super::fields::{Field, Mark, Section};
-use crate::dump_segment::decode::hex;
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::range::Range as RecordRange;
 
@@ -27,7 +26,7 @@ pub(super) fn json(sections: &[Section<'_>], target: &Target, output: &mut Outpu
                 "decompressed": section.position.is_none(),
                 "record": field.record,
                 "field": field.name,
-                "hex": hex(&section.bytes[field.bytes.clone()]),
+                "hex": hex::encode(&section.bytes[field.bytes.clone()]),
                 "value": field.value,
                 "damage": field.marks.iter().map(|mark| &mark.why).collect::<Vec<_>>(),
                 "kind": "field",
@@ -137,7 +136,7 @@ impl Printer<'_> {
     fn line(&mut self, field: &Field, line: &Range<usize>) -> io::Result<()> {
         let bytes = &self.bytes[line.clone()];
         let width = self.width;
-        let digits = bytes.chunks(1).map(hex).collect::<Vec<_>>().join(" ");
+        let digits = bytes.chunks(1).map(hex::encode).collect::<Vec<_>>().join(" ");
         let name = if line.start == field.bytes.start { field.name } else { "" };
         let position = self.first + line.start as u64;
         let head = format!("{position:width$}  {digits:HEX_WIDTH$}  {name:NAME_WIDTH$} ");
