@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::Request;
-use klamm_net::http::form_encoded;
 use object_store::gcp::{GcpCredential, GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey};
 use serde_json::{Value, json};
 
@@ -89,7 +88,7 @@ async fn exchange(
         ("subject_token_type", text(account, "subject_token_type")?),
         ("subject_token", &subject_token),
     ];
-    let form = fields.map(|(name, value)| format!("{name}={}", form_encoded(value))).join("&");
+    let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
     let request = Request::post(text(account, "token_url")?)
         .header("content-type", "application/x-www-form-urlencoded");
     let exchanged = connector.fetch_json(request, form).await?;

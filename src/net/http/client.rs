@@ -1,32 +1,23 @@
-//! An HTTP client with one request per connection. It follows no redirects, so that only the configuration decides which hosts
-//! this process contacts.
+//! Single requests to a [`Url`], each on a connection of its own.
 
-use std::error::Error as _;
-use std::future::pending;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::{Body as _, Incoming};
-use hyper::client::conn::http1;
-use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING, USER_AGENT};
-use hyper::{HeaderMap, Request, Response, Uri};
-use hyper_util::rt::TokioIo;
-use klamm_types::{Clock, print_duration};
-use thiserror::Error;
+use http_body_util::Full;
+use hyper::header::{CONNECTION, LOCATION};
+use hyper::{Request, Uri};
+use klamm_types::Clock;
 use tokio::net::TcpStream;
 
 use super::Url;
+use super::connection::{Connection, HttpError, prepare};
 use super::proxies::{self, Proxies};
-use super::server::Stream;
 use crate::tls::TlsClient;
 
 /// Covers everything from connecting to the end of the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How much memory a `Content-Length` may reserve before its bytes arrive.
-const RESERVED_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Debug, Clone, Copy)]
 pub struct HttpRequest<'a> {
@@ -44,42 +35,6 @@ pub struct HttpResponse {
     /// The target of a redirect.
     pub location: String,
     pub body: Vec<u8>,
-}
-
-#[derive(Debug, Error)]
-pub enum HttpError {
-    #[error(transparent)]
-    Io(#[from] io::Error),
-    #[error("invalid HTTP request: {0}")]
-    InvalidRequest(#[from] hyper::http::Error),
-    #[error("the URL needs TLS, but TLS is not configured")]
-    TlsNotConfigured,
-    #[error("the server does not speak HTTP")]
-    NotHttp,
-    #[error("the server responded with status {0}")]
-    Status(u16),
-    #[error(
-        "the server responded with status {status}, a redirect to {location:?}, which klamm does not follow"
-    )]
-    Redirect { status: u16, location: String },
-    #[error("the response is longer than {0} bytes")]
-    TooLong(usize),
-    #[error("the response ended too early")]
-    Truncated,
-    #[error("the request timed out after {}", print_duration(*.0))]
-    TimedOut(Duration),
-}
-
-impl From<hyper::Error> for HttpError {
-    fn from(error: hyper::Error) -> Self {
-        match error.source().and_then(|source| source.downcast_ref::<io::Error>()) {
-            Some(cause) if cause.kind() != io::ErrorKind::UnexpectedEof => {
-                Self::Io(io::Error::new(cause.kind(), cause.to_string()))
-            }
-            _ if error.is_parse() => Self::NotHttp,
-            _ => Self::Truncated,
-        }
-    }
 }
 
 impl Url {
@@ -147,82 +102,29 @@ impl Url {
     ) -> Result<HttpResponse, HttpError> {
         let request = self.build(request)?;
         let tls = self.has_tls.then(|| tls.ok_or(HttpError::TlsNotConfigured)).transpose()?;
-        let response = async {
-            let stream: Box<dyn Stream> = match tls {
-                Some(tls) => Box::new(tls.connect(&self.host, tcp.await?).await?),
-                None => Box::new(tcp.await?),
-            };
-            exchange(stream, request, bytes_max).await
+        let exchange =
+            async { Connection::over(tcp.await?, &self.host, tls).await?.exchange(request, bytes_max).await };
+        let (head, body) = tokio::select! {
+            response = exchange => response?.into_parts(),
+            () = clock.wait(TIMEOUT) => return Err(HttpError::TimedOut(TIMEOUT)),
         };
-        tokio::select! {
-            response = response => response,
-            () = clock.wait(TIMEOUT) => Err(HttpError::TimedOut(TIMEOUT)),
-        }
+        let location = head.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        Ok(HttpResponse { status: head.status.as_u16(), location: location.to_owned(), body })
     }
 
     fn build(&self, request: &HttpRequest<'_>) -> Result<Request<Full<Bytes>>, HttpError> {
-        let target = match request.path {
-            "" => self.path.clone(),
-            path => self.path.trim_end_matches('/').to_owned() + path,
+        let uri = match request.path {
+            "" => self.to_string(),
+            path => self.to_string().trim_end_matches('/').to_owned() + path,
         };
-        let mut builder = Request::builder().method(request.method).uri(target);
-        builder =
-            builder.header(HOST, self.authority()).header(USER_AGENT, "klamm").header(CONNECTION, "close");
+        let mut builder = Request::builder().method(request.method).uri(uri).header(CONNECTION, "close");
         for (name, value) in request.fields {
             builder = builder.header(*name, *value);
         }
-        Ok(builder.body(Full::new(Bytes::copy_from_slice(request.body)))?)
+        let mut request = builder.body(Full::new(Bytes::copy_from_slice(request.body)))?;
+        prepare(&mut request, None)?;
+        Ok(request)
     }
-}
-
-async fn exchange(
-    stream: Box<dyn Stream>,
-    request: Request<Full<Bytes>>,
-    bytes_max: usize,
-) -> Result<HttpResponse, HttpError> {
-    let (mut sender, connection) =
-        http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await?;
-    let response = sender.send_request(request);
-    tokio::select! {
-        biased;
-        response = async { read(response.await?, bytes_max).await } => response,
-        // After a clean end, the rest of the response is waiting to be read.
-        error = async { match connection.await { Err(error) => error, Ok(()) => pending().await } } => Err(error.into()),
-    }
-}
-
-async fn read(response: Response<Incoming>, bytes_max: usize) -> Result<HttpResponse, HttpError> {
-    let (head, incoming) = response.into_parts();
-    let location = head.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let is_redirect = head.status.is_redirection();
-    let body = if is_redirect { Vec::new() } else { read_body(&head.headers, incoming, bytes_max).await? };
-    Ok(HttpResponse { status: head.status.as_u16(), location: location.to_owned(), body })
-}
-
-pub(super) async fn read_body(
-    headers: &HeaderMap,
-    mut incoming: Incoming,
-    bytes_max: usize,
-) -> Result<Vec<u8>, HttpError> {
-    let announced = incoming.size_hint().lower();
-    if announced > bytes_max as u64 {
-        return Err(HttpError::TooLong(bytes_max));
-    }
-    let ends_at_close = !headers.contains_key(CONTENT_LENGTH) && !headers.contains_key(TRANSFER_ENCODING);
-    let mut body = Vec::with_capacity(RESERVED_BYTES_MAX.min(announced as usize));
-    while let Some(frame) = incoming.frame().await {
-        let data = match frame.map_err(HttpError::from) {
-            Ok(frame) => frame.into_data().unwrap_or_default(),
-            // Some servers close the connection without TLS's close_notify.
-            Err(HttpError::Truncated) if ends_at_close => break,
-            Err(error) => return Err(error),
-        };
-        if body.len() + data.len() > bytes_max {
-            return Err(HttpError::TooLong(bytes_max));
-        }
-        body.extend_from_slice(&data);
-    }
-    Ok(body)
 }
 
 #[cfg(test)]
@@ -246,7 +148,11 @@ mod tests {
             while !request.ends_with(b"\r\n\r\n") {
                 request.push(stream.read_u8().await.unwrap());
             }
-            assert!(request.starts_with(b"GET /keys HTTP/1.1\r\nHost: 127.0.0.1:"), "{request:?}");
+            let request = String::from_utf8(request).unwrap();
+            assert!(
+                request.starts_with("GET /keys HTTP/1.1\r\n") && request.contains("\nhost: 127.0.0.1:"),
+                "{request}"
+            );
             for piece in response.chunks(piece) {
                 // The client may close early.
                 if stream.write_all(piece).await.is_err() {

@@ -1,10 +1,11 @@
-//! HTTP/1.1 on hyper: clients for identity providers, schema registries and buckets, and the server behind the metrics pages
+//! HTTP/1.1 on hyper: the client for identity providers, schema registries and buckets, and the server behind the metrics pages
 //! and the schema registry.
 
 mod answers;
 mod body;
 mod budget;
 mod client;
+mod connection;
 pub mod pages;
 mod pool;
 mod proxies;
@@ -13,7 +14,7 @@ pub mod server;
 mod url;
 
 pub use answers::{Answer, Class, Responder};
-pub use client::{HttpError, HttpRequest, HttpResponse};
+pub use client::{HttpRequest, HttpResponse};
+pub use connection::HttpError;
 pub use pool::HttpPool;
-pub(crate) use url::{FORM_ESCAPED, form_encoded_with};
-pub use url::{Url, form_encoded};
+pub use url::Url;

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use hyper::Uri;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// `http://HOST[:PORT][/PATH]`, or the same with `https`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,19 +109,6 @@ pub(super) fn host(uri: &Uri) -> &str {
 
 pub(super) fn port(uri: &Uri) -> u16 {
     uri.port_u16().unwrap_or(if has_tls(uri) { 443 } else { 80 })
-}
-
-/// The bytes that `application/x-www-form-urlencoded` escapes. A space becomes a plus sign instead.
-pub(crate) const FORM_ESCAPED: AsciiSet =
-    NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'*').remove(b' ');
-
-/// `text` as a value of `application/x-www-form-urlencoded`.
-pub fn form_encoded(text: &str) -> String {
-    form_encoded_with(text, &FORM_ESCAPED)
-}
-
-pub(crate) fn form_encoded_with(text: &str, escaped: &'static AsciiSet) -> String {
-    utf8_percent_encode(text, escaped).to_string().replace(' ', "+")
 }
 
 #[cfg(test)]

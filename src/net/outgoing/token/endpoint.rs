@@ -8,13 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use klamm_security::oauthbearer::{IssuedToken, rejection_reason};
 use klamm_security::{Secret, jwt};
 use klamm_types::SystemClock;
-use percent_encoding::AsciiSet;
 
 use super::TokenError;
-use crate::http::{
-    Answer, Class, FORM_ESCAPED, HttpError, HttpRequest, HttpResponse, Responder, Url, form_encoded,
-    form_encoded_with,
-};
+use crate::http::{Answer, Class, HttpError, HttpRequest, HttpResponse, Responder, Url};
 use crate::tls::TlsClient;
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -79,10 +75,12 @@ impl TokenEndpoint {
         let authorization = format!("Basic {}", STANDARD.encode(login));
         let mut body = "grant_type=client_credentials".to_owned();
         if let Some(scope) = &self.scope {
-            // Other clients send the scope as it is, so it may be encoded already.
-            const NOT_ENCODED_YET: AsciiSet = FORM_ESCAPED.remove(b'%').remove(b'+');
-            let escaped = if self.encodes_credentials { &FORM_ESCAPED } else { &NOT_ENCODED_YET };
-            let _ = write!(body, "&scope={}", form_encoded_with(scope, escaped));
+            let mut scope = form_encoded(scope);
+            if !self.encodes_credentials {
+                // Other clients send the scope as it is, so it may be encoded already.
+                scope = scope.replace("%2B", "+").replace("%25", "%");
+            }
+            let _ = write!(body, "&scope={scope}");
         }
         if let Some(audience) = &self.audience {
             let _ = write!(body, "&audience={}", form_encoded(audience));
@@ -102,6 +100,10 @@ impl TokenEndpoint {
             }
         }
     }
+}
+
+fn form_encoded(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 fn is_of_tls(error: &HttpError) -> bool {
