@@ -1,12 +1,10 @@
 //! The offsets CSV, `[group,]topic,partition,offset`. It is written according to RFC 4180, and also read in the
 //! variants that spreadsheets save.
-//!
-//! A name that is escaped as a formula is always quoted. A leading apostrophe in an unquoted cell is therefore part of the
-//! name, as in files from versions that did not quote.
 
 use std::io::{self, Write as _};
 
-use klamm_cli_base::csv::{cell, unescaped};
+use csv::{ReaderBuilder, StringRecord};
+use klamm_cli_base::csv::{SEPARATORS, cell, named_separator, unescaped};
 use klamm_cli_base::output::Output;
 use klamm_types::TopicName;
 
@@ -30,52 +28,29 @@ impl Row {
         if output.is_terminal() { output.line(self.text()) } else { writeln!(output, "{}", self.text()) }
     }
 
-    /// Parses a line without quoting: the group is everything before the last three cells.
-    pub(super) fn unquoted(line: &str) -> Option<Self> {
-        let mut cells = line.rsplitn(4, ',');
-        let offset = cells.next()?.parse().ok()?;
-        let partition = cells.next()?.parse().ok()?;
-        let topic = TopicName::new(cells.next()?).ok()?.to_string();
-        Some(Self { group: cells.next().map(str::to_owned), topic, partition, offset })
-    }
-
-    /// Parses the first row of `text` with the first of `separators` that works, and returns the remaining text. The
-    /// row is `None` if it is empty or the header.
-    pub(super) fn read<'t>(text: &'t str, separators: &[char]) -> Result<(Option<Self>, &'t str), String> {
-        let mut errors = Vec::new();
-        for &separator in separators {
-            let (mut cells, rest) = split(text, separator);
-            // A spreadsheet that imported whole lines as one column quotes them.
-            if let [Cell { text: line, is_quoted: true }] = cells.as_slice()
-                && !line.contains('\n')
-            {
-                cells = split(line, separator).0;
-            }
-            match Self::of(&cells) {
-                Ok(row) => return Ok((row, rest)),
-                Err(error) => errors.push(error),
-            }
-        }
-        // Report the error of the separator that got furthest.
-        Err(errors.into_iter().rev().max_by_key(RowError::progress).unwrap_or(RowError::Columns).message())
-    }
-
-    fn of(cells: &[Cell]) -> Result<Option<Self>, RowError> {
-        let (group, topic, partition, offset) = match cells {
+    /// `None` for an empty row or a header. `source` begins with the text of `record`.
+    fn of(record: &StringRecord, source: &str, separator: u8) -> Result<Option<Self>, RowError> {
+        let mut cells: Vec<&str> = record.iter().map(bare).collect();
+        while cells.pop_if(|cell| cell.is_empty()).is_some() {}
+        let is_quoted = source.starts_with('"');
+        let (group, topic, partition, offset) = match cells[..] {
             [] => return Ok(None),
-            [topic, partition, offset] => (None, topic, &partition.text, &offset.text),
-            [group, topic, partition, offset] => (Some(group), topic, &partition.text, &offset.text),
+            // A spreadsheet that imported whole lines as one column quotes them.
+            [_] if is_quoted && !record[0].contains(['\r', '\n']) => {
+                let line = records(&record[0], separator).next().unwrap_or_default();
+                return Self::of(&line, &record[0], separator);
+            }
+            [topic, partition, offset] => (None, topic, partition, offset),
+            [_, topic, partition, offset] if is_quoted => (Some(&record[0]), topic, partition, offset),
+            [group, topic, partition, offset] => (Some(group), topic, partition, offset),
             _ => return Err(RowError::Columns),
         };
         if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") {
             return Ok(None);
         }
-        // Topic names cannot contain an apostrophe, so it is an escape even if a spreadsheet dropped the quotes.
-        let topic =
-            TopicName::new(unescaped(&topic.text)).map_err(|error| RowError::Topic(error.to_string()))?;
-        let group = group.map(|cell| if cell.is_quoted { unescaped(&cell.text) } else { &cell.text });
+        let topic = TopicName::new(unescaped(topic)).map_err(|error| RowError::Topic(error.to_string()))?;
         Ok(Some(Self {
-            group: group.map(str::to_owned),
+            group: group.map(|group| unescaped(group).to_owned()),
             topic: topic.to_string(),
             partition: i32::try_from(number(partition)?)
                 .map_err(|_| RowError::Number(format!("{partition:?} is not a partition")))?,
@@ -84,48 +59,47 @@ impl Row {
     }
 }
 
-struct Cell {
-    text: String,
-    is_quoted: bool,
-}
-
-/// Splits the first row of `text` into cells, without trailing empty ones, and returns the remaining text.
-fn split(mut text: &str, separator: char) -> (Vec<Cell>, &str) {
-    let mut cells = Vec::new();
-    loop {
-        let (cell, rest) = quoted(text, separator).unwrap_or_else(|| {
-            let (cell, rest) = text.split_at(text.find([separator, '\n']).unwrap_or(text.len()));
-            (Cell { text: cell.trim().to_owned(), is_quoted: false }, rest)
-        });
-        cells.push(cell);
-        match rest.strip_prefix(separator) {
-            Some(rest) => text = rest,
-            None => {
-                cells.truncate(
-                    cells.iter().rposition(|cell| !cell.text.is_empty()).map_or(0, |last| last + 1),
-                );
-                return (cells, rest.strip_prefix('\n').unwrap_or(rest));
-            }
+/// The rows with their line numbers, by the first separator that fits them all. The error is that of the one that got furthest.
+pub(super) fn read(text: &str) -> Result<Vec<(usize, Row)>, String> {
+    let first_line = text.lines().next().unwrap_or_default();
+    let named = named_separator(first_line);
+    let text = if named.is_some() { &text[first_line.len()..] } else { text };
+    let mut errors = Vec::new();
+    for separator in named.into_iter().chain(SEPARATORS) {
+        match rows(text, separator as u8) {
+            Ok(rows) => return Ok(rows),
+            Err(error) => errors.push(error),
         }
     }
+    let (line, error) = errors.into_iter().max().unwrap_or((1, RowError::Columns));
+    Err(format!("line {line}: {}", error.message()))
 }
 
-/// Parses a quoted cell at the start of `text`. Quotes that do not enclose a whole cell are literal.
-fn quoted(text: &str, separator: char) -> Option<(Cell, &str)> {
-    let is_blank = |character| matches!(character, ' ' | '\t' | '\r') && character != separator;
-    let mut rest = text.trim_start_matches(is_blank).strip_prefix('"')?;
-    let mut content = String::new();
-    loop {
-        let (part, after) = rest.split_once('"')?;
-        content.push_str(part);
-        let Some(after) = after.strip_prefix('"') else {
-            let after = after.trim_start_matches(is_blank);
-            let is_whole = after.is_empty() || after.starts_with([separator, '\n']);
-            return is_whole.then_some((Cell { text: content, is_quoted: true }, after));
-        };
-        content.push('"');
-        rest = after;
+fn rows(text: &str, separator: u8) -> Result<Vec<(usize, Row)>, (usize, RowError)> {
+    let mut rows = Vec::new();
+    for record in records(text, separator) {
+        let Some(position) = record.position() else { continue };
+        // The position lies before the line endings that were skipped.
+        let rest = &text[position.byte() as usize..];
+        let source = rest.trim_start_matches(['\r', '\n']);
+        let line = position.line() as usize + rest[..rest.len() - source.len()].matches('\n').count();
+        let row = Row::of(&record, source, separator).map_err(|error| (line, error))?;
+        rows.extend(row.map(|row| (line, row)));
     }
+    Ok(rows)
+}
+
+/// Reading cannot fail, because `text` is UTF-8 in memory, and rows may have any length.
+fn records(text: &str, separator: u8) -> impl Iterator<Item = StringRecord> {
+    let mut builder = ReaderBuilder::new();
+    builder.has_headers(false).flexible(true).delimiter(separator);
+    builder.from_reader(text.as_bytes()).into_records().flatten()
+}
+
+/// A cell without the spaces around it. The parser keeps quotes that follow a space.
+fn bare(cell: &str) -> &str {
+    let cell = cell.trim();
+    cell.strip_circumfix('"', '"').unwrap_or(cell)
 }
 
 /// `1,200` is rejected: it is 1200 in some locales and 1.2 in others.
@@ -134,15 +108,16 @@ fn number(text: &str) -> Result<i64, RowError> {
     let is_formatted = text.starts_with(|first: char| first.is_ascii_digit())
         && text.chars().all(|character| character.is_ascii_digit() || is_of_format(character))
         && text.contains(is_of_format);
-    text.trim().parse().map_err(|_| if is_formatted {
-RowError::Number(format!(
-            "{text:?} is not a plain number: save the column without thousands separators, decimals or exponents"
-        ))
-} else {
-RowError::Number(format!("{text:?} is not a number"))
-})
+    let expected = if is_formatted {
+        "a plain number: save the column without thousands separators, decimals or exponents"
+    } else {
+        "a number"
+    };
+    text.trim().parse().map_err(|_| RowError::Number(format!("{text:?} is not {expected}")))
 }
 
+/// In the order in which a row is checked.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum RowError {
     Columns,
     Topic(String),
@@ -150,14 +125,6 @@ enum RowError {
 }
 
 impl RowError {
-    fn progress(&self) -> u8 {
-        match self {
-            Self::Columns => 0,
-            Self::Topic(_) => 1,
-            Self::Number(_) => 2,
-        }
-    }
-
     fn message(self) -> String {
         match self {
             Self::Columns => "topic,partition,offset or group,topic,partition,offset is expected".to_owned(),

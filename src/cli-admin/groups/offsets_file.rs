@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_client::Committed;
-use klamm_observe::printable;
 use klamm_types::{TopicName, TopicPartition};
 use serde::Deserialize;
 
-use super::csv::Row;
-use klamm_cli_base::csv::{SEPARATORS, named_separator, unescaped};
+use super::csv::{self, Row};
 
 /// A line of `groups export` or `groups lag --json`.
 #[derive(Debug, Deserialize)]
@@ -30,9 +28,6 @@ impl From<Row> for Line {
     }
 }
 
-/// The data lines with their line numbers.
-type Lines = Vec<(usize, Line)>;
-
 #[derive(Debug, Default)]
 pub struct FileOffsets {
     pub offsets: BTreeMap<TopicPartition, Committed>,
@@ -47,7 +42,7 @@ pub struct FileOffsets {
 ///
 /// The error names the invalid line, or lists the file's groups if `group` is not among them.
 pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
-    let lines = parse_lines(text, group)?;
+    let lines = parse_lines(text)?;
     let groups: BTreeSet<&str> = lines.iter().filter_map(|(_, line)| line.group.as_deref()).collect();
     let is_one = groups.len() == 1;
     if groups.len() > 1 && !groups.contains(group) && lines.iter().all(|(_, line)| line.group.is_some()) {
@@ -84,75 +79,16 @@ pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
     Ok(FileOffsets { offsets, of, similar })
 }
 
-/// Earlier versions did not quote names, so `"a",t,0,5` may belong to group `a` or `"a"`. If both interpretations are
-/// valid, the one that contains `group` is used. If both contain it, the one that `export` would write exactly like
-/// this is used.
-fn parse_lines(text: &str, group: &str) -> Result<Lines, String> {
-    let has_group = |lines: &Lines| lines.iter().any(|(_, line)| line.group.as_deref() == Some(group));
-    let unquoted = unquoted_lines(text, group);
-    let is_from_spreadsheet = unquoted.is_none() || text.contains("\r\n");
-    let (mut lines, is_exact) = match standard_lines(text) {
-        Ok(read) => read,
-        Err(error) => return unquoted.ok_or(error),
+/// The data lines with their line numbers.
+fn parse_lines(text: &str) -> Result<Vec<(usize, Line)>, String> {
+    if !text.trim_start().starts_with('{') {
+        return Ok(csv::read(text)?.into_iter().map(|(number, row)| (number, row.into())).collect());
+    }
+    let parse = |(number, line): (usize, &str)| match serde_json::from_str(line.trim()) {
+        Ok(line) => Ok((number, line)),
+        Err(error) => Err(format!("line {number}: {error}")),
     };
-    if let Some(unquoted) = unquoted.filter(has_group)
-        && !(is_exact && has_group(&lines))
-    {
-        return Ok(unquoted);
-    }
-    // A spreadsheet saves an escaped name without its quotes.
-    if is_from_spreadsheet && !is_exact && !has_group(&lines) {
-        let names = lines.iter_mut().filter_map(|(_, line)| line.group.as_mut());
-        names.filter(|name| unescaped(name) == group).for_each(|name| group.clone_into(name));
-    }
-    Ok(lines)
-}
-
-/// Parses JSON and RFC 4180. Also returns whether every line is exactly as `groups export --csv` writes it.
-fn standard_lines(mut text: &str) -> Result<(Lines, bool), String> {
-    let mut lines = Vec::new();
-    let mut number = 1;
-    let mut is_exact = true;
-    let mut separators = SEPARATORS.to_vec();
-    while !text.is_empty() {
-        let at = |why: String| format!("line {number}: {why}");
-        let (first, mut rest) = text.split_once('\n').unwrap_or((text, ""));
-        let first = first.trim_end_matches('\r');
-        if first.trim_start().starts_with('{') {
-            let line = serde_json::from_str(first.trim()).map_err(|error| at(error.to_string()))?;
-            lines.push((number, line));
-            is_exact = false;
-        } else if let Some(separator) = named_separator(first) {
-            separators.retain(|other| *other != separator);
-            separators.insert(0, separator);
-            is_exact = false;
-        } else {
-            let row;
-            (row, rest) = match Row::read(text, &separators) {
-                Ok(read) => read,
-                Err(why) => (Some(Row::unquoted(first).ok_or_else(|| at(why))?), rest),
-            };
-            let source = &text[..text.len() - rest.len()];
-            is_exact &= row.as_ref().is_some_and(|row| row.text() == source.trim_end_matches('\n'));
-            lines.extend(row.map(|row| (number, row.into())));
-        }
-        number += text[..text.len() - rest.len()].matches('\n').count();
-        text = rest;
-    }
-    Ok((lines, is_exact))
-}
-
-/// Parses the format of earlier versions, without quoting and with escaped control characters.
-fn unquoted_lines(text: &str, group: &str) -> Option<Lines> {
-    let escaped = printable(group);
-    let read = |(index, line): (usize, &str)| {
-        let mut row = Row::unquoted(line)?;
-        if row.group.as_deref() == Some(&*escaped) {
-            row.group = Some(group.to_owned());
-        }
-        Some((index + 1, row.into()))
-    };
-    text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).map(read).collect()
+    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()).map(parse).collect()
 }
 
 #[cfg(test)]

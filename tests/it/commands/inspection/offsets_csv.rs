@@ -69,26 +69,12 @@ fn a_topic_that_begins_with_a_hyphen_is_no_formula_either() {
 }
 
 #[test]
-fn files_without_quoting_are_read_as_they_were_written() {
-    let escaped = |name: &str| klamm_observe::printable(name).into_owned();
-    let line = |offset: usize| format!("{},t,0,{offset}\n", escaped(NAMES[offset].0));
-    let all: String = (0..NAMES.len()).map(line).collect();
-    for (offset, (name, _)) in NAMES.iter().enumerate() {
-        let with_plain = line(offset) + if offset > 0 { "plain,t,0,0\n" } else { "" };
-        for file in [&all, &line(offset), &with_plain] {
-            assert_eq!(offset_of(file, name), offset as i64, "{name:?} in {file:?}");
-        }
-    }
-    assert!(read_offsets("'=1+1,t,0,5\nother,t,0,6\n", "=1+1").is_err());
-}
-
-#[test]
 fn what_a_spreadsheet_saves_is_read() {
     for (file, group) in [
         ("sep=,\r\ng,t,0,5\r\n", "g"),
         ("sep=;\ngroup;topic;partition;offset\na,b;t;0;5\n", "a,b"),
         ("\"sep=|\"\ng|t|0|5\n", "g"),
-        ("sep=,\nbilling,eu,t,0,5\n", "billing,eu"),
+        ("\"\"\"a,b\"\",t,0,5\"\n", "a,b"),
         ("\"g,t,0,5\"\n", "g"),
         (" \"g\" , \"t\" , 0 , \"5\" \n", "g"),
         ("'=1+1,t,0,5\r\nother,t,0,6\r\n", "=1+1"),
@@ -102,8 +88,11 @@ fn a_wrong_file_is_rejected_with_its_line_and_the_cause_and_without_the_usage() 
     let cwd = WorkingDir::new();
     for (file, cause) in [
         ("t,0,\"1,200\"\n", "line 1: \"1,200\" is not a plain number"),
-        ("\"a\nb\",t,0,1\ng;t;0;1,200,000\n", "line 3: \"1,200,000\" is not a plain number"),
+        ("\"a\nb\",t,0,1\ng,t,0,\"1,200,000\"\n", "line 3: \"1,200,000\" is not a plain number"),
         ("t,0,1.2E+07\n", "is not a plain number"),
+        ("sep=;\r\n\r\ng;t;0;1\r\ng;t;1;x\r\n", "line 4: \"x\" is not a number"),
+        ("billing,eu,t,0,5\n", "line 1: topic,partition,offset"),
+        ("\"g,t,0,5\ng,t,1,5\n", "line 1: topic,partition,offset"),
         ("t,0\n", "line 1: topic,partition,offset"),
     ] {
         cwd.save("offsets.csv", file);
