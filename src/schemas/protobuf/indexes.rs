@@ -33,12 +33,6 @@ impl Document {
         self.descend(indexes, |parent, index| parent.children().find(|child| child.compiled_index == index))
     }
 
-    /// Whether the indexes that a producer takes from this schema name the same messages in `stored`.
-    pub fn keeps_indexes_in(&self, stored: &Self) -> bool {
-        self.descriptor_groups.is_none()
-            || begins_with(&self.file.declared.messages, &stored.file.declared.messages)
-    }
-
     fn descend(
         &self,
         indexes: &[usize],
@@ -89,13 +83,6 @@ impl Document {
         }
         None
     }
-}
-
-/// Whether each of `first` has the same place in `all`, at every level.
-fn begins_with(all: &[Arc<tree::Message>], first: &[Arc<tree::Message>]) -> bool {
-    all.iter().zip(first).all(|(one, other)| {
-        one.name == other.name && begins_with(&one.declared.messages, &other.declared.messages)
-    })
 }
 
 /// The indexes of the dotted `name` among `messages`.

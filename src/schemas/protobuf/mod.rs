@@ -6,7 +6,6 @@ mod built_in;
 mod check;
 pub mod compatibility;
 mod descriptor;
-mod earlier;
 pub mod files;
 mod groups;
 mod indexes;
@@ -126,12 +125,7 @@ impl Document {
 
     /// The canonical text with qualified names, and sorted fields, options and imports.
     pub fn normalized(&self) -> String {
-        source::print(&self.file_in_form(true))
-    }
-
-    fn file_in_form(&self, is_normal: bool) -> File {
-        let file = File::clone(&self.file);
-        if is_normal { normalize::normalized(&self.symbols, self.package, file) } else { file }
+        source::print(&normalize::normalized(&self.symbols, self.package, File::clone(&self.file)))
     }
 
     /// The canonical text without custom options, extension ranges and `extend` statements.
@@ -146,16 +140,6 @@ impl Document {
     /// The file's descriptor in base64.
     pub fn serialized(&self) -> String {
         STANDARD.encode(descriptor::write(&self.symbols, self.package, &self.file))
-    }
-
-    /// Whether `stored` is the text that earlier versions of klamm stored for this schema, as a client sent it.
-    pub fn was_stored_as(&self, stored: &Self, is_normal: bool) -> bool {
-        let sent = earlier::Sent { is_descriptor: self.descriptor_groups.is_some(), is_normal };
-        let mut file = self.file_in_form(is_normal);
-        if self.descriptor_groups.is_some() {
-            earlier::qualify(&self.symbols, self.package, &mut file);
-        }
-        earlier::common_text(file, sent) == earlier::common_text(stored.file_in_form(is_normal), sent)
     }
 
     /// The messages and fields that have tags: the path, whether it is a field, and the tags.

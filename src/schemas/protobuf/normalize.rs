@@ -198,7 +198,7 @@ pub(super) fn merged(values: Vec<Constant>) -> Option<Constant> {
 }
 
 /// Leaves one statement for each message that is extended.
-pub(super) fn join_extends(extends: &mut Vec<Extend>) {
+fn join_extends(extends: &mut Vec<Extend>) {
     let mut joined: IndexMap<String, Vec<Field>> = IndexMap::new();
     for mut extend in extends.drain(..).filter(|extend| !extend.fields.is_empty()) {
         joined.entry(extend.extendee).or_default().append(&mut extend.fields);
@@ -207,7 +207,7 @@ pub(super) fn join_extends(extends: &mut Vec<Extend>) {
 }
 
 /// Gives each range a statement of its own.
-pub(super) fn split(statements: &mut Vec<Ranges>) {
+fn split(statements: &mut Vec<Ranges>) {
     for Ranges { items, options } in std::mem::take(statements) {
         statements.extend(items.into_iter().map(|item| Ranges {
             items: vec![if let Range::Span(first, last) = item { Range::new(first, last) } else { item }],
@@ -217,7 +217,7 @@ pub(super) fn split(statements: &mut Vec<Ranges>) {
 }
 
 /// Numbers come before names.
-pub(super) fn sort_reserved(statements: &mut Vec<Ranges>) {
+fn sort_reserved(statements: &mut Vec<Ranges>) {
     split(statements);
     statements.sort_by_cached_key(|ranges| match &ranges.items[0] {
         Range::One(number) => (*number, number.to_string()),
@@ -228,7 +228,7 @@ pub(super) fn sort_reserved(statements: &mut Vec<Ranges>) {
 
 /// A number in decimal notation with at most three places, which is what Java's `DecimalFormat` leaves of it in
 /// Confluent's registry. One that a `float` can hold passes through a `float`.
-pub(super) fn number(literal: &str) -> Option<String> {
+fn number(literal: &str) -> Option<String> {
     if let Some(number) = integer(literal) {
         return Some(number.to_string());
     }

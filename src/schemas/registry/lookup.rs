@@ -8,8 +8,6 @@ use super::state::Version;
 use super::stored::{Fingerprint, SchemaEntry};
 use super::submission::Candidate;
 use super::{ApiError, State, Stored, Subject, metadata};
-use crate::Kind;
-use crate::parsed::Parsed;
 
 /// Compares one candidate with the versions of a subject.
 pub(super) struct Search<'a> {
@@ -17,18 +15,11 @@ pub(super) struct Search<'a> {
     subject: &'a Subject,
     candidate: &'a Candidate,
     fingerprint: OnceCell<Fingerprint>,
-    /// Whether to pass over a text in which Protobuf messages have other indexes than in the candidate.
-    needs_same_indexes: bool,
 }
 
 impl<'a> Search<'a> {
     pub(super) fn new(state: &'a State, subject: &'a Subject, candidate: &'a Candidate) -> Self {
-        Self { state, subject, candidate, fingerprint: OnceCell::new(), needs_same_indexes: false }
-    }
-
-    /// For a client that can be given a new version instead of one with which its records would be misread.
-    pub(super) fn needing_same_indexes(self, needs_same_indexes: bool) -> Self {
-        Self { needs_same_indexes, ..self }
+        Self { state, subject, candidate, fingerprint: OnceCell::new() }
     }
 
     /// Whether a client that sends the candidate means this version. It may omit the references.
@@ -50,7 +41,7 @@ impl<'a> Search<'a> {
     }
 
     pub(super) fn has_text(&self, stored: &SchemaEntry) -> bool {
-        let Candidate { schema, parsed, is_normalized } = self.candidate;
+        let Candidate { schema, parsed } = self.candidate;
         let has_other_groups =
             schema.groups.as_ref().zip(stored.groups.as_ref()).is_some_and(|(a, b)| a != b);
         if schema.kind != stored.kind || has_other_groups {
@@ -59,24 +50,12 @@ impl<'a> Search<'a> {
         if (&schema.text, &schema.references) == (&stored.text, &stored.references) {
             return true;
         }
-        let parse = || self.state.parse(self.subject.context(), stored, false).ok();
-        let own = self.fingerprint.get_or_init(|| Fingerprint::of(parsed, || schema.text.clone(), true));
+        let own = self.fingerprint.get_or_init(|| Fingerprint::of(parsed, || schema.text.clone()));
         let other = stored.fingerprint.get().or_else(|| {
-            let parsed = parse()?;
-            Some(
-                stored
-                    .fingerprint
-                    .get_or_init(|| Fingerprint::of(&parsed, || parsed.canonical(), stored.is_legacy)),
-            )
+            let parsed = self.state.parse(self.subject.context(), stored, false).ok()?;
+            Some(stored.fingerprint.get_or_init(|| Fingerprint::of(&parsed, || parsed.canonical())))
         });
-        let was_stored_as = || match (parsed, (stored.kind == Kind::Protobuf).then(parse).flatten()) {
-            (Parsed::Protobuf(sent), Some(Parsed::Protobuf(old))) => {
-                (!self.needs_same_indexes || sent.keeps_indexes_in(&old))
-                    && sent.was_stored_as(&old, *is_normalized)
-            }
-            _ => false,
-        };
-        other.is_some_and(|other| own.matches(other)) || stored.is_legacy && was_stored_as()
+        other == Some(own)
     }
 
     /// The newest of `versions` that has exactly the candidate, or else the newest that matches it.

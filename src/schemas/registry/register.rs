@@ -147,14 +147,9 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    /// An import names its id, and a read-only subject takes no new version, so both settle for an earlier text.
-    fn search<'c>(&'c self, candidate: &'c Candidate) -> Search<'c> {
-        Search::new(self.state, self.subject, candidate).needing_same_indexes(self.check_mode(None).is_ok())
-    }
-
     /// The version that makes the registration unnecessary.
     fn existing(&self, registration: &Registration, candidate: &Candidate) -> Option<(i32, &'a Version)> {
-        let search = self.search(candidate);
+        let search = Search::new(self.state, self.subject, candidate);
         let considered = if registration.version == RequestedVersion::Latest { 1 } else { usize::MAX };
         let versions = self.earlier.iter().take(considered).copied();
         let mut versions: Vec<_> =
@@ -211,7 +206,7 @@ impl<'a> Target<'a> {
 
     /// An id can never be reassigned to another schema.
     fn id_for(&self, imported: Option<i32>, candidate: &Candidate) -> Result<i32, ApiError> {
-        let search = self.search(candidate);
+        let search = Search::new(self.state, self.subject, candidate);
         let Some(ids) = self.state.ids.get(self.subject.context()) else { return Ok(imported.unwrap_or(1)) };
         if let Some(id) = imported {
             if ids.by_id.get(&id).is_some_and(|other| !search.is_stored_as(&other.schema)) {

@@ -122,7 +122,7 @@ pub(super) struct SchemaEntry {
     pub(super) stored: Stored,
     /// [`Stored::guid`], unless the record names another one.
     pub(super) guid: Uuid,
-    /// Whether an earlier version of klamm may have written it, which printed some schemas differently.
+    /// Whether its record has no GUID, like those of Confluent's registry and of earlier versions of klamm.
     pub(super) is_legacy: bool,
     /// Computed by the first lookup that needs it.
     pub(super) fingerprint: OnceLock<Fingerprint>,
@@ -142,24 +142,13 @@ impl Deref for SchemaEntry {
     }
 }
 
-/// Hashes of a schema that are equal for texts with the same meaning.
-#[derive(Debug)]
-pub(super) struct Fingerprint {
-    exact: Uuid,
-    /// With numbers as earlier versions of klamm stored them: rounded to doubles.
-    rounded: Option<Uuid>,
-}
+/// A hash of a schema that is equal for texts with the same meaning.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Fingerprint(Uuid);
 
 impl Fingerprint {
     /// For Avro, it ignores the order of properties, and whether types are referenced or written out.
-    pub(super) fn of(parsed: &Parsed, text: impl FnOnce() -> String, is_legacy: bool) -> Self {
-        let hash = |text: &str| Uuid(Md5::digest(text).into());
-        let text = parsed.written_out().unwrap_or_else(text);
-        let rounded = is_legacy.then(|| serde_json::from_str::<Value>(&text).ok()).flatten();
-        Self { exact: hash(&text), rounded: rounded.map(|value| hash(&value.to_string())) }
-    }
-
-    pub(super) fn matches(&self, other: &Self) -> bool {
-        self.exact == other.exact || self.rounded.is_some() && self.rounded == other.rounded
+    pub(super) fn of(parsed: &Parsed, text: impl FnOnce() -> String) -> Self {
+        Self(Uuid(Md5::digest(parsed.written_out().unwrap_or_else(text)).into()))
     }
 }

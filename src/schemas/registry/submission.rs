@@ -85,7 +85,6 @@ pub(super) struct Candidate {
     pub(super) schema: Stored,
     /// Of the text as it was sent.
     pub(super) parsed: Parsed,
-    pub(super) is_normalized: bool,
 }
 
 impl State {
@@ -112,6 +111,6 @@ impl State {
             schema.references.order_by(|one, other| one.name.cmp(&other.name));
             schema.references.dedup();
         }
-        Ok(Candidate { schema, parsed, is_normalized })
+        Ok(Candidate { schema, parsed })
     }
 }

@@ -3,5 +3,5 @@
 mod read;
 mod write;
 
-pub(super) use read::{keeps, read};
+pub(super) use read::read;
 pub(super) use write::{entry_name, has_features, write};

@@ -87,17 +87,6 @@ fn groups(part: &Json, messages: &str, scope: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether [`read`] keeps such an option.
-pub(in crate::protobuf) fn keeps(option: &NamedOption) -> bool {
-    let own =
-        [FILE_OPTIONS, MESSAGE_OPTIONS, FIELD_OPTIONS, ENUM_OPTIONS, METHOD_OPTIONS, "default json_name"];
-    if option.is_extension {
-        !option.is_custom()
-    } else {
-        own.iter().flat_map(|names| names.split_whitespace()).any(|name| name == option.name)
-    }
-}
-
 fn text<'a>(part: &'a Json, key: &str) -> &'a str {
     part.get(key).and_then(Json::as_str).unwrap_or_default()
 }

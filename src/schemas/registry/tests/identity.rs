@@ -12,21 +12,26 @@ fn rows(kind: &str) -> impl Iterator<Item = Vec<&'static str>> {
     EARLIER.lines().map(|line| line.split('\t').collect::<Vec<_>>()).filter(move |row| row[0] == kind)
 }
 
-/// Each request of the earlier version gets its id again, and its GUID resolves.
+/// The subjects whose schemas the earlier version printed differently.
+const REPRINTED: [&str; 3] = ["proto", "json", "json-normal"];
+
+/// Each ID and GUID of the earlier version resolves, and a request gets its ID again unless its text is another now.
 fn assert_responds_as_before(registry: &mut Registry) {
     for row in rows("registered") {
         let body: Value = row[3].parse().unwrap();
         let before: Value = row[4].parse().unwrap();
         let path = format!("POST /subjects/{}", row[1]);
-        let found = registry.must(&format!("{path}{}", row[2]), &body);
-        assert_eq!(found["id"], before["id"], "{path}");
-        let again = registry.must(&format!("{path}/versions{}", row[2]), &body);
-        assert_eq!((&again["id"], &again["version"]), (&found["id"], &found["version"]), "{path}");
-        for guid in [&before["guid"], &found["guid"]] {
+        let stored =
+            registry.must(&format!("GET /schemas/ids/{}?subject={}", before["id"], row[1]), &Value::Null);
+        for guid in [&before["guid"], &stored["guid"]] {
             let by_guid =
                 registry.must(&format!("GET /schemas/guids/{}", guid.as_str().unwrap()), &Value::Null);
-            assert_eq!((&by_guid["schema"], &by_guid["metadata"]), (&found["schema"], &found["metadata"]));
+            assert_eq!((&by_guid["schema"], &by_guid["metadata"]), (&stored["schema"], &stored["metadata"]));
         }
+        let again = registry.must(&format!("{path}/versions{}", row[2]), &body);
+        assert_eq!(again["id"] != before["id"], REPRINTED.contains(&row[1]), "{path}");
+        let found = registry.must(&format!("{path}{}", row[2]), &body);
+        assert_eq!((&again["id"], &again["version"]), (&found["id"], &found["version"]), "{path}");
     }
 }
 
@@ -36,7 +41,7 @@ fn ids_and_guids_of_an_earlier_version_survive_deletion_and_compaction() {
     rows("record").for_each(|row| registry.apply(row[1].as_bytes(), Some(row[2].as_bytes())));
     assert_responds_as_before(&mut registry);
     // Each record is replaced by one that this version writes.
-    for row in rows("registered").filter(|row| row[1] != "plain") {
+    for row in rows("registered").filter(|row| row[1] != "plain" && !REPRINTED.contains(&row[1])) {
         assert_eq!(registry.delete(&format!("/subjects/{}/versions/1", row[1])), 200);
         let again =
             registry.must(&format!("POST /subjects/{}/versions{}", row[1], row[2]), &row[3].parse().unwrap());
@@ -189,26 +194,6 @@ fn responses_have_the_location_and_time_of_a_schema() {
     registry.register("a", "\"long\"");
     registry.delete("/subjects/a/versions/1");
     assert_eq!(registry.get("/subjects/a/versions?deletedAsNegative=true").1, json!([-1, 2]));
-}
-
-#[test]
-fn a_descriptor_is_registered_again_if_an_earlier_text_has_other_message_indexes() {
-    let source = r#"syntax = "proto3"; message Order { map<string, string> tags = 1; message Paid { string by = 1; } }"#;
-    // The map's entry comes before and after Paid.
-    let entry_first = "CgdvLnByb3RvImgKBU9yZGVyEh4KBHRhZ3MYASADKAsyEC5PcmRlci5UYWdzRW50cnkaKwoJVGFnc0VudHJ5EgsKA2tleRgB\
-        IAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaEgoEUGFpZBIKCgJieRgBIAEoCWIGcHJvdG8z";
-    let entry_last = crate::protobuf::Document::parse(source, &[]).unwrap().serialized();
-    for (descriptor, id) in [(entry_first, 2), (entry_last.as_str(), 1)] {
-        let mut registry = Registry::default();
-        let value = json!({ "id": 1, "schemaType": "PROTOBUF", "schema": source }).to_string();
-        registry.apply(br#"{"keytype":"SCHEMA","subject":"a","version":1}"#, Some(value.as_bytes()));
-        let body = json!({ "schemaType": "PROTOBUF", "schema": descriptor });
-        assert_eq!(registry.must("POST /subjects/a", &body)["id"], 1);
-        for path in ["POST /subjects/a/versions", "POST /subjects/a/versions", "POST /subjects/a"] {
-            assert_eq!(registry.must(path, &body)["id"], id, "{descriptor}");
-        }
-        assert_eq!(registry.get(&format!("/schemas/ids/{id}")).1["legacy"] == true, id == 1);
-    }
 }
 
 #[test]

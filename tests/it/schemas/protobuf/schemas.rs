@@ -111,23 +111,6 @@ fn the_strict_check_wants_imports_and_distinct_fields() {
 }
 
 #[test]
-fn the_texts_of_earlier_versions_are_recognized() {
-    let source = r#"import "confluent/meta.proto"; message M { reserved 7; reserved 3; extensions 9, 10;
-        optional string a_b = 1 [json_name = "aB", (confluent.field_meta) = { tags: "PII" }]; }"#;
-    let stored = "syntax = \"proto2\"; import \"confluent/meta.proto\"; message M { reserved 7, 3; \
-        optional string a_b = 1 [(confluent.field_meta) = { tags : \"PII\" }]; extensions 9; extensions 10; }";
-    assert!(parsed(source).was_stored_as(&parsed(stored), false));
-    for (part, other) in [("PII", "PUBLIC"), ("\"aB\"", "\"ab\""), ("reserved 7;", ""), ("string", "bytes")] {
-        assert!(!parsed(&source.replace(part, other)).was_stored_as(&parsed(stored), false), "{other}");
-    }
-    let with_map = proto3("message M { map<string, .M.N> all = 1; message N {} }");
-    let descriptor = parsed(&proto3("message M { map<string, N> all = 1; message N {} }").serialized());
-    assert!(descriptor.was_stored_as(&with_map, false));
-    // A source with the entry written out has other message indexes.
-    assert!(!parsed(&descriptor.canonical()).was_stored_as(&with_map, false));
-}
-
-#[test]
 fn tags_are_added_to_and_removed_from_the_options() {
     let mut document = proto3(
         r#"package p; message M { message N { oneof o { string a = 1 [json_name = "x",
