@@ -75,8 +75,6 @@ pub enum CopyError {
     UnexpectedEnd { end: Offset, expected: i64 },
     #[error("cannot write to {}: {cause}; make room, and the next run continues", path.display())]
     DiskFull { path: PathBuf, cause: String },
-    #[error("a thread that syncs the logs has panicked")]
-    SyncPanicked,
 
     #[error(
         "another producer has written at offset {offset} of the target; stop it, and restore under another name with \

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::copy_space::{Demand, NoSpace, Reserve};
-use crate::disk::{Access, Disk, DiskFile};
+use crate::disk::{Access, Disk, DiskFile, SyncSet};
 
 const PIECE_BYTES: u64 = 1 << 20;
 
@@ -86,8 +86,17 @@ impl<'a> CopyFile<'a> {
 
     /// Syncs the file, and keeps it.
     pub fn finish(&mut self) -> io::Result<()> {
-        self.file.sync().map_err(|error| self.demand.explain(error))?;
-        self.is_finished = true;
+        Self::finish_all(std::slice::from_mut(self))
+    }
+
+    /// Syncs copies on one disk in one round, and keeps all of them or none.
+    pub fn finish_all(copies: &mut [Self]) -> io::Result<()> {
+        let Some(last) = copies.last() else { return Ok(()) };
+        let set = SyncSet::on(last.disk).with_files(copies.iter().map(|copy| Arc::clone(&copy.file)));
+        set.sync().map_err(|error| last.demand.explain(error))?;
+        for copy in copies {
+            copy.is_finished = true;
+        }
         Ok(())
     }
 }

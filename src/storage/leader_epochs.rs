@@ -9,7 +9,7 @@ use std::ops::Range;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::checkpoint::{LEADER_EPOCH_FILE, parse_epochs, render_epochs};
-use super::disk::{read_small, replace_file};
+use super::disk::{SyncSet, read_small};
 use super::error::StorageError;
 use super::log_files::LogLocation;
 
@@ -76,9 +76,19 @@ impl LeaderEpochs {
     }
 
     pub(super) fn store(&self, location: &LogLocation) -> Result<(), StorageError> {
+        let mut set = SyncSet::on(&*location.disk);
+        self.store_with(&mut set, location)?;
+        set.sync().map_err(StorageError::io("replace", &location.named(LEADER_EPOCH_FILE)))
+    }
+
+    pub(super) fn store_with(
+        &self,
+        set: &mut SyncSet<'_>,
+        location: &LogLocation,
+    ) -> Result<(), StorageError> {
         let path = location.named(LEADER_EPOCH_FILE);
         let bytes = render_epochs(self.entries.iter().copied());
-        replace_file(&*location.disk, &path, &bytes).map_err(StorageError::io("replace", &path))
+        set.replace(&path, &bytes).map_err(StorageError::io("replace", &path))
     }
 
     /// Each epoch with its start offset.

@@ -18,7 +18,7 @@ use super::checkpoint::{
     CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, META_PROPERTIES_FILE,
     RECOVERY_POINT_FILE, parse_offsets, render_offsets,
 };
-use super::disk::{Disk, read_small, rename_into_place};
+use super::disk::{Disk, SyncSet, read_small};
 use super::error::StorageError;
 
 /// The period between two truncations of a log. Offsets observed in one generation are invalid in the next.
@@ -161,20 +161,14 @@ impl OffsetCheckpoints {
         find(written.get(&kind)?, partition).map(|(_, offset)| offset)
     }
 
-    /// Replaces checkpoint files, with one sync of the directory. Entries of other log directories are ignored.
+    /// Replaces checkpoint files, and syncs `set` with them. Entries of other log directories are ignored.
     pub(super) fn write(
         &self,
-        disk: &dyn Disk,
+        set: SyncSet<'_>,
         kinds: &[Checkpoint],
         points: &[LogCheckpoint],
     ) -> Result<(), StorageError> {
-        let mut written = self.written.lock();
-        let mut has_changed = false;
-        for &kind in kinds {
-            let offsets = self.offsets(kind, points, written.get(&kind));
-            has_changed |= self.store(disk, &mut written, kind, offsets)?;
-        }
-        if has_changed { self.sync_dir(disk) } else { Ok(()) }
+        self.update(set, |kind, before| kinds.contains(&kind).then(|| self.offsets(kind, points, before)))
     }
 
     fn offsets(&self, kind: Checkpoint, points: &[LogCheckpoint], before: Option<&Offsets>) -> Offsets {
@@ -195,20 +189,17 @@ impl OffsetCheckpoints {
     /// Removes the entries of logs that are being created or fully truncated. They may be left from a deleted topic of
     /// the same name.
     pub(super) fn forget(&self, disk: &dyn Disk, partitions: &[TopicPartition]) -> Result<(), StorageError> {
-        let mut written = self.written.lock();
-        for kind in Checkpoint::ALL {
-            let Some(before) = written.get(&kind) else { continue };
+        self.update(SyncSet::on(disk), |_, before| {
+            let before = before?;
             let mut known: Vec<usize> =
                 partitions.iter().filter_map(|partition| find(before, partition)).map(|(at, _)| at).collect();
             if known.is_empty() {
-                continue;
+                return None;
             }
             known.order();
             let is_kept = |(at, _): &(usize, _)| known.binary_search(at).is_err();
-            let kept = before.iter().enumerate().filter(is_kept).map(|(_, entry)| entry.clone()).collect();
-            self.replace(disk, &mut written, kind, kept)?;
-        }
-        Ok(())
+            Some(before.iter().enumerate().filter(is_kept).map(|(_, entry)| entry.clone()).collect())
+        })
     }
 
     /// Copies the entries of a log that is about to move here from `source`.
@@ -218,15 +209,14 @@ impl OffsetCheckpoints {
         source: &Self,
         partition: &TopicPartition,
     ) -> Result<(), StorageError> {
-        for kind in Checkpoint::ALL {
-            let entry = source.offset(kind, partition).map(|offset| (partition.clone(), offset));
-            let mut written = self.written.lock();
-            let others = written.get(&kind).into_iter().flatten().filter(|(known, _)| known != partition);
+        let entries = Checkpoint::ALL.map(|kind| source.offset(kind, partition));
+        self.update(SyncSet::on(disk), |kind, before| {
+            let entry = entries[kind as usize].map(|offset| (partition.clone(), offset));
+            let others = before.into_iter().flatten().filter(|(known, _)| known != partition);
             let mut offsets: Offsets = others.cloned().chain(entry).collect();
             offsets.order();
-            self.replace(disk, &mut written, kind, offsets)?;
-        }
-        Ok(())
+            Some(offsets)
+        })
     }
 
     /// Removes the checkpoint files, once the directory has no logs.
@@ -245,57 +235,42 @@ impl OffsetCheckpoints {
         partition: &TopicPartition,
         offset: Offset,
     ) -> Result<(), StorageError> {
-        let mut written = self.written.lock();
-        for kind in Checkpoint::ALL {
-            let Some(before) = written.get(&kind) else { continue };
-            let Some((at, _)) = find(before, partition).filter(|(_, known)| *known > offset) else {
-                continue;
-            };
-            let mut offsets = before.clone();
+        self.update(SyncSet::on(disk), |_, before| {
+            let (at, _) = find(before?, partition).filter(|(_, known)| *known > offset)?;
+            let mut offsets = before?.clone();
             offsets[at].1 = offset;
-            self.replace(disk, &mut written, kind, offsets)?;
-        }
-        Ok(())
+            Some(offsets)
+        })
     }
 
-    /// Durable on return. Skips the write if nothing changed.
-    fn replace(
+    /// Replaces the files for which `change` returns other entries than they have. They and `set` are durable on return.
+    fn update(
         &self,
-        disk: &dyn Disk,
-        written: &mut BTreeMap<Checkpoint, Offsets>,
-        kind: Checkpoint,
-        offsets: Offsets,
+        mut set: SyncSet<'_>,
+        change: impl Fn(Checkpoint, Option<&Offsets>) -> Option<Offsets>,
     ) -> Result<(), StorageError> {
-        if self.store(disk, written, kind, offsets)? { self.sync_dir(disk) } else { Ok(()) }
-    }
-
-    fn sync_dir(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        disk.sync_dir(&self.directory).map_err(StorageError::io("sync", &self.directory))
-    }
-
-    /// Returns whether the file has changed, so that the directory must be synced.
-    fn store(
-        &self,
-        disk: &dyn Disk,
-        written: &mut BTreeMap<Checkpoint, Offsets>,
-        kind: Checkpoint,
-        offsets: Offsets,
-    ) -> Result<bool, StorageError> {
-        if written.get(&kind) == Some(&offsets) {
-            return Ok(false);
-        }
-        let path = self.directory.join(kind.file_name());
-        if kind == Checkpoint::Cleaner && offsets.is_empty() {
-            // The file does not exist until a log is cleaned.
-            let there = disk.stat(&path).map_err(StorageError::io("stat", &path))?;
-            if there.is_none() {
-                return Ok(false);
+        let mut written = self.written.lock();
+        let mut changed = Vec::new();
+        for kind in Checkpoint::ALL {
+            let Some(offsets) = change(kind, written.get(&kind)) else { continue };
+            if written.get(&kind) == Some(&offsets) {
+                continue;
             }
+            let path = self.directory.join(kind.file_name());
+            // That file does not exist until a log is cleaned.
+            if kind == Checkpoint::Cleaner
+                && offsets.is_empty()
+                && set.disk().stat(&path).map_err(StorageError::io("stat", &path))?.is_none()
+            {
+                continue;
+            }
+            let bytes = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));
+            set.replace(&path, &bytes).map_err(StorageError::io("replace", &path))?;
+            changed.push((kind, offsets));
         }
-        let bytes = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));
-        rename_into_place(disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
-        written.insert(kind, offsets);
-        Ok(true)
+        set.sync().map_err(StorageError::io("replace the checkpoints of", &self.directory))?;
+        written.extend(changed);
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use std::thread;
 
 use parking_lot::Mutex;
 
-/// Runs `action` for each item on up to `threads` threads. Starting one is worthwhile for `per_thread` items.
+/// Runs `action` for each item on up to `threads` threads, of which this is one. Starting one is worthwhile for `per_thread` items.
 pub fn for_each_parallel<T: Send>(
     items: Vec<T>,
     threads: usize,
@@ -24,11 +24,12 @@ pub fn for_each_parallel<T: Send>(
         }
     };
     thread::scope(|scope| {
-        for _ in 0..threads {
-            // At the limit on processes, this thread does the work.
-            if thread::Builder::new().spawn_scoped(scope, work).is_err() {
-                return work();
+        for _ in 1..threads {
+            // Quick work needs no more threads, and at the limit on processes it gets none.
+            if queue.lock().is_empty() || thread::Builder::new().spawn_scoped(scope, work).is_err() {
+                break;
             }
         }
+        work();
     });
 }

@@ -12,7 +12,9 @@ use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, Finding, Severity, check_log_directory, require_log_directory};
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{FORMATS_FILE, LOCK_FILE, META_PROPERTIES_FILE, is_entry_of_empty_directory};
-use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably, create_log_dir_durably};
+use klamm_storage::disk::{
+    Access, DirectoryEntry, SyncSet, concurrent_syncs_max, create_dir_durably, create_log_dir_durably,
+};
 use klamm_storage::{CopyFile, Demand, Disk, PartitionDir, RealDisk, Reserve};
 use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
 use serde_json::json;
@@ -21,6 +23,7 @@ use super::Args;
 use crate::backup::privacy;
 use klamm_directory::contents::{self, Choice};
 
+const UNSYNCED_FILES_MAX: usize = 64;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// A file or a partition directory, by its path in the log directory.
@@ -185,24 +188,30 @@ fn copy_all(
         let due = rate.map(|rate| std::time::Duration::from_secs_f64(bar.position() as f64 / rate as f64));
         std::thread::park_timeout((began + due.unwrap_or_default()).saturating_sub(clock.elapsed()));
     };
-    for entry in entries {
-        let (from, to) = (source.join(&entry.path), dir.join(&entry.path));
-        match entry.bytes {
-            Some(_) => copy_file(&from, &*disk, &to, entry.modified_ms, &pace),
-            None => disk.create_dir(&to),
+    for group in entries.chunks(concurrent_syncs_max(UNSYNCED_FILES_MAX)) {
+        let mut copies = Vec::new();
+        for entry in group {
+            let (from, to) = (source.join(&entry.path), dir.join(&entry.path));
+            match entry.bytes {
+                Some(_) => {
+                    copy_file(&from, &*disk, &to, entry.modified_ms, &pace).map(|copy| copies.push(copy))
+                }
+                None => disk.create_dir(&to),
+            }
+            .with_context(|| format!("cannot copy {} to {}", from.path().display(), to.display()))?;
         }
-        .with_context(|| format!("cannot copy {} to {}", from.path().display(), to.display()))?;
+        CopyFile::finish_all(&mut copies).with_context(cannot_write)?;
     }
     finish(&*disk, entries, dir).with_context(cannot_write)
 }
 
-fn copy_file(
+fn copy_file<'a>(
     from: &Location,
-    disk: &dyn Disk,
+    disk: &'a dyn Disk,
     to: &Path,
     modified_ms: i64,
     pace: &dyn Fn(u64),
-) -> std::io::Result<()> {
+) -> std::io::Result<CopyFile<'a>> {
     let source = from.disk().open(from.path(), Access::Read)?;
     let len = source.len()?;
     let mut target = CopyFile::create(disk, to, len, Reserve::Most)?;
@@ -212,14 +221,16 @@ fn copy_file(
         pace(count as u64);
     }
     target.file().set_modified_ms(modified_ms)?;
-    target.finish()
+    Ok(target)
 }
 
 fn finish(disk: &dyn Disk, entries: &[Entry], dir: &Path) -> std::io::Result<()> {
+    let mut names = SyncSet::on(disk);
     for partition in entries.iter().filter(|entry| entry.bytes.is_none()) {
-        disk.sync_dir(&dir.join(&partition.path))?;
+        names.add_dir(&dir.join(&partition.path));
     }
-    disk.sync_dir(dir)?;
+    names.add_dir(dir);
+    names.sync()?;
     disk.remove_dir(&dir.join(UNFINISHED_RESTORE))?;
     // A lock file would say that the directory has lost its meta.properties.
     if disk.stat(&dir.join(META_PROPERTIES_FILE))?.is_none() {

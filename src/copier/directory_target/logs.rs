@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::thread;
 
 use klamm_log_reader::backup::{Catalog, Run};
 use klamm_log_reader::{DirectoryReader, LogReader, Situation, backup as lists};
 use klamm_storage::backup::{CATALOG_FILE, log_options};
+use klamm_storage::disk::try_for_each_overlapped;
 use klamm_storage::{
     Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
 };
@@ -72,7 +72,6 @@ impl Slot {
 pub(super) struct Logs {
     directory: Arc<LogDirectory>,
     options: LogOptions,
-    sync_threads: usize,
     slots: BTreeMap<TopicPartition, Slot>,
     pub(super) unsynced_bytes: u64,
 }
@@ -91,7 +90,6 @@ impl Logs {
         let mut logs = Self {
             directory: Arc::clone(directory),
             options: options_of(settings),
-            sync_threads: settings.sync_threads.max(1),
             slots: BTreeMap::new(),
             unsynced_bytes: 0,
         };
@@ -136,7 +134,11 @@ impl Logs {
             created.push(Slot::new(self.directory.create_log(partition, Some(id), self.options, now_ms)?));
         }
         if !created.is_empty() {
-            in_parallel(created.iter_mut().collect(), self.sync_threads, Slot::flush)?;
+            try_for_each_overlapped(
+                &*self.directory.context().disk,
+                created.iter_mut().collect(),
+                Slot::flush,
+            )?;
             self.directory.sync_entries()?;
             self.slots.extend(created.into_iter().map(|slot| (slot.log.partition().clone(), slot)));
         }
@@ -153,7 +155,7 @@ impl Logs {
 
     /// Makes all records durable, and only then moves log start offsets and deletes the segments below them.
     pub(super) fn sync(&mut self, now_ms: i64) -> Result<(), CopyError> {
-        in_parallel(self.slots.values_mut().collect(), self.sync_threads, Slot::flush)?;
+        self.with_each(Slot::flush)?;
         self.unsynced_bytes = 0;
         let mut has_moved = false;
         for slot in self.slots.values_mut() {
@@ -167,12 +169,19 @@ impl Logs {
             deleted += slot.log.delete_expired_segments(now_ms)?.segments;
         }
         if has_moved || deleted > 0 {
-            in_parallel(self.slots.values_mut().collect(), self.sync_threads, Slot::flush)?;
+            self.with_each(Slot::flush)?;
             self.write_checkpoints(Vec::new())?;
         }
         let context = self.directory.context();
         context.deletions.remove_due(&*context.disk, i64::MAX)?;
         Ok(())
+    }
+
+    fn with_each(
+        &mut self,
+        work: impl Fn(&mut Slot) -> Result<(), StorageError> + Sync,
+    ) -> Result<(), StorageError> {
+        try_for_each_overlapped(&*self.directory.context().disk, self.slots.values_mut().collect(), work)
     }
 
     fn points(&self) -> Vec<LogCheckpoint> {
@@ -249,7 +258,7 @@ impl Logs {
 
     pub(super) fn close(&mut self, now_ms: i64) -> Result<(), CopyError> {
         self.sync(now_ms)?;
-        in_parallel(self.slots.values_mut().collect(), self.sync_threads, |slot| slot.log.close_clean())?;
+        self.with_each(|slot| slot.log.close_clean())?;
         Ok(self.write_checkpoints(Vec::new())?)
     }
 }
@@ -294,27 +303,6 @@ fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) 
         }
     }
     Ok(())
-}
-
-fn in_parallel(
-    mut slots: Vec<&mut Slot>,
-    threads: usize,
-    work: impl Fn(&mut Slot) -> Result<(), StorageError> + Sync,
-) -> Result<(), CopyError> {
-    if threads == 1 || slots.len() <= 1 {
-        return Ok(slots.into_iter().try_for_each(work)?);
-    }
-    let threads = threads.min(slots.len());
-    let queue = parking_lot::Mutex::new(slots.iter_mut());
-    let next = || queue.lock().next();
-    thread::scope(|scope| {
-        let drain = || std::iter::from_fn(next).try_for_each(|slot| work(slot));
-        let workers: Vec<_> =
-            (0..threads).map(|_| thread::Builder::new().spawn_scoped(scope, drain)).collect();
-        workers
-            .into_iter()
-            .try_for_each(|worker| Ok(worker?.join().map_err(|_| CopyError::SyncPanicked)??))
-    })
 }
 
 /// The partitions of a topic of the catalog.

@@ -71,8 +71,6 @@ pub struct Settings {
     pub segment_bytes: u64,
     /// The number of partitions of a new coordinator topic.
     pub coordinator_partitions: i32,
-    /// How many logs are synced at the same time. A file system commits concurrent syncs together.
-    pub sync_threads: usize,
 }
 
 impl Default for Settings {
@@ -84,7 +82,6 @@ impl Default for Settings {
             cuts_at_losses: false,
             segment_bytes: klamm_storage::backup::log_options().segment_bytes,
             coordinator_partitions: 50,
-            sync_threads: 8,
         }
     }
 }
@@ -134,7 +131,6 @@ impl DirectoryTarget {
         settings: Settings,
         on_notice: impl Fn(Notice) + Send + 'static,
     ) -> Result<Self, CopyError> {
-        let settings = Settings { sync_threads: 1, ..settings };
         let target = Self::new(bucket.clone(), bucket.path(), settings, on_notice)?;
         Ok(Self { bucket: Some(bucket), ..target })
     }

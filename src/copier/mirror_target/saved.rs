@@ -11,7 +11,7 @@ use klamm_client::{
 };
 use klamm_record::{BatchHeader, BatchRef, batches};
 use klamm_storage::backup::gap_batches;
-use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, create_dir_durably, replace_file};
+use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, SyncSet, create_dir_durably, replace_file};
 use klamm_storage::{Demand, Reserve};
 
 use crate::{Context as _, CopyError, Group};
@@ -157,7 +157,9 @@ impl SaveDirectory {
             }
         }
         let Some(last) = segment else { return Ok(false) };
-        written(last.file.sync().and_then(|()| self.disk.sync_dir(&partition_dir)))?;
+        let mut set = SyncSet::on(self.disk.as_ref()).with_files([last.file]);
+        set.add_dir(&partition_dir);
+        written(set.sync())?;
         Ok(true)
     }
 

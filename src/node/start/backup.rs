@@ -15,7 +15,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use klamm_storage::backup::{Marker, Stage, is_complete, log_options};
 use klamm_storage::checkpoint::LOCK_FILE;
-use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
+use klamm_storage::{DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
 use klamm_types::{plural, suggest};
 use tracing::warn;
 
@@ -119,7 +119,7 @@ fn abort_transactions(directory: &Arc<LogDirectory>, image: &Image, now_ms: i64)
         log.close_clean()?;
         points.push(log.checkpoint());
     }
-    Checkpoint::ALL.into_iter().try_for_each(|kind| directory.write_checkpoint(kind, &points))
+    directory.write_checkpoints(&points)
 }
 
 impl OpenedBackup {

@@ -107,12 +107,13 @@ async fn open_logs(options: BrokerOptions) -> Result<RunningBroker, StartError> 
 fn write_first_checkpoints(directories: &LogDirectories) {
     for directory in directories.log_dirs() {
         if OffsetCheckpoints::are_missing(&*directory.context().disk, directory.path()).unwrap_or(false) {
-            // An I/O error takes the directory offline.
-            let _ = directory.write_checkpoint(Checkpoint::HighWatermark, &[]);
+            let mut kinds = vec![Checkpoint::HighWatermark];
             if !directory.context().disk.flushes_early() {
                 // Recovery snapshots count only beside this one.
-                let _ = directory.write_checkpoint(Checkpoint::RecoveryPoint, &[]);
+                kinds.push(Checkpoint::RecoveryPoint);
             }
+            // An I/O error takes the directory offline.
+            let _ = directory.write_checkpoints_of(&kinds, &[]);
         }
     }
 }

@@ -10,6 +10,7 @@ mod duplicates;
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{self, AtomicUsize};
 
 use klamm_config::Hold;
 use klamm_types::{Order as _, TopicPartition, Uuid};
@@ -19,7 +20,7 @@ use super::backup::{Marker, RELEASE_FILE};
 use super::checkpoint::MetaProperties;
 use super::copy_space::{Demand, Reserve};
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
-use super::disk::{Disk, DiskSpace};
+use super::disk::{Disk, DiskSpace, for_each_overlapped};
 use super::error::StorageError;
 use super::last_command::LastCommand;
 use super::log::Log;
@@ -413,28 +414,27 @@ impl LogDirectories {
         self.of(log).ok_or_else(outside)
     }
 
-    /// Removes stale checkpoint entries of logs that are about to be created. An I/O error takes the directory offline.
+    /// Runs `write` in every online directory at once. An I/O error takes that directory offline.
+    fn write_in_each(&self, write: impl Fn(&LogDirectory) -> Result<(), StorageError> + Sync) {
+        for_each_overlapped(&*self.disk, self.working_log_dirs().collect(), |directory| {
+            // The guarded disk has already recorded and logged the failure.
+            let _ = write(directory);
+        });
+    }
+
+    /// Removes stale checkpoint entries of logs that are about to be created.
     pub fn forget(&self, partitions: &[TopicPartition]) {
-        for directory in self.working_log_dirs() {
-            // The guarded disk has already recorded and logged the failure.
-            let _ = directory.forget(partitions);
-        }
+        self.write_in_each(|directory| directory.forget(partitions));
     }
 
-    /// Makes renames in the log directories durable. An I/O error takes the directory offline.
+    /// Makes renames in the log directories durable.
     pub fn sync_entries(&self) {
-        for directory in self.working_log_dirs() {
-            // The guarded disk has already recorded and logged the failure.
-            let _ = directory.sync_entries();
-        }
+        self.write_in_each(LogDirectory::sync_entries);
     }
 
-    /// Writes one checkpoint in every online directory. An I/O error takes the directory offline.
+    /// Writes one checkpoint in every online directory.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogCheckpoint]) {
-        for directory in self.working_log_dirs() {
-            // The guarded disk has already recorded and logged the failure.
-            let _ = directory.write_checkpoint(kind, points);
-        }
+        self.write_in_each(|directory| directory.write_checkpoint(kind, points));
     }
 
     /// See [`LogDirectory::note_recovery`].
@@ -459,20 +459,16 @@ impl LogDirectories {
             // No reader is left, and a user who deleted data on a full disk needs the space now.
             self.tick(i64::MAX);
         }
-        for directory in self.working_log_dirs() {
-            // The guarded disk has already recorded and logged the failure.
-            let _ = directory.write_checkpoints(points);
-        }
+        let marked = AtomicUsize::new(0);
+        self.write_in_each(|directory| {
+            let is_clean = directory.mark_clean_after(&Checkpoint::ALL, points, broker_epoch, command)?;
+            marked.fetch_add(is_clean.into(), atomic::Ordering::Relaxed);
+            Ok(())
+        });
         // As in Apache Kafka, a metadata-only directory gets no clean shutdown file: a later run of Kafka would not
         // remove it.
-        let is_clean = |directory: &&Arc<LogDirectory>| {
-            if self.is_metadata_only(directory) {
-                directory.health().check_segments().is_ok()
-            } else {
-                directory.mark_clean(broker_epoch, command).unwrap_or_default()
-            }
-        };
-        self.directories.iter().filter(is_clean).count()
+        let unmarked = self.directories.iter().filter(|directory| self.is_metadata_only(directory));
+        marked.into_inner() + unmarked.filter(|directory| directory.health().check_segments().is_ok()).count()
     }
 
     /// Removes deleted files and directories whose delay has passed, and all of them on a nearly full disk. Returns when the next

@@ -23,7 +23,7 @@ use super::checkpoint::{
 };
 use super::deletions::DeletionQueue;
 use super::disk::{
-    Disk, DiskLock, DiskSpace, LockError, create_log_dir_durably, read_small, rename_into_place, replace_file,
+    Disk, DiskLock, DiskSpace, LockError, SyncSet, create_log_dir_durably, read_small, replace_file,
 };
 use super::error::StorageError;
 use super::guard::{DirectoryHealth, GuardedDisk};
@@ -396,11 +396,19 @@ impl LogDirectory {
 
     /// Replaces one checkpoint file. Entries of other log directories are ignored.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogCheckpoint]) -> Result<(), StorageError> {
-        self.context.checkpoints.write(&*self.context.disk, &[kind], points)
+        self.write_checkpoints_of(&[kind], points)
     }
 
     pub fn write_checkpoints(&self, points: &[LogCheckpoint]) -> Result<(), StorageError> {
-        self.context.checkpoints.write(&*self.context.disk, &Checkpoint::ALL, points)
+        self.write_checkpoints_of(&Checkpoint::ALL, points)
+    }
+
+    pub fn write_checkpoints_of(
+        &self,
+        kinds: &[Checkpoint],
+        points: &[LogCheckpoint],
+    ) -> Result<(), StorageError> {
+        self.context.checkpoints.write(SyncSet::on(&*self.context.disk), kinds, points)
     }
 
     /// Removes the checkpoint entries of logs that are about to be created, or are set aside, with one write instead of one
@@ -424,22 +432,44 @@ impl LogDirectory {
     /// Removes the journal and writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
     /// writing it if a log was never opened (KAFKA-15375) or a write has failed.
     pub fn mark_clean(&self, broker_epoch: i64, command: Option<&LastCommand>) -> Result<bool, StorageError> {
-        if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
-            return Ok(false);
-        }
-        if self.health.has_broken_future_log() || !self.journal.remove_files()? {
-            return Ok(false);
+        self.mark_clean_after(&[], &[], broker_epoch, command)
+    }
+
+    /// Like [`Self::mark_clean`], but first writes these checkpoints, also if the directory is not clean.
+    pub(crate) fn mark_clean_after(
+        &self,
+        kinds: &[Checkpoint],
+        points: &[LogCheckpoint],
+        broker_epoch: i64,
+        command: Option<&LastCommand>,
+    ) -> Result<bool, StorageError> {
+        let is_clean = self.prepare_clean_mark();
+        if !matches!(is_clean, Ok(true)) {
+            if self.health.failure().is_none() {
+                self.write_checkpoints_of(kinds, points)?;
+            }
+            return is_clean;
         }
         self.note_recovery();
         let path = self.path.join(CLEAN_SHUTDOWN_FILE);
-        let bytes = render_clean_shutdown(broker_epoch);
-        rename_into_place(&*self.context.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
+        let mut set = SyncSet::on(&*self.context.disk);
+        set.end_with_mark(&path, &render_clean_shutdown(broker_epoch))
+            .map_err(StorageError::io("replace", &path))?;
+        self.context.checkpoints.write(set, kinds, points)?;
         match command {
             // If a power failure takes both files, the next start recovers logs that are complete.
             Some(command) => self.write_last_command(command)?,
             None => self.sync_entries()?,
         }
         Ok(true)
+    }
+
+    /// Removes the journal, and returns whether the directory is clean.
+    fn prepare_clean_mark(&self) -> Result<bool, StorageError> {
+        if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
+            return Ok(false);
+        }
+        Ok(!self.health.has_broken_future_log() && self.journal.remove_files()?)
     }
 
     /// The file only saves the next command some work, so it is left out if it does not fit.

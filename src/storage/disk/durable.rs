@@ -1,9 +1,9 @@
 //! Creates directories and replaces small files on any [`Disk`], so that a power failure leaves the old state or the new one.
 
-use std::io::{self, IoSlice};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 
-use super::{Access, Disk};
+use super::{Access, Disk, SyncSet};
 
 /// Creates a directory and its parents, and syncs the new entries.
 pub fn create_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
@@ -16,18 +16,15 @@ pub fn create_log_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
 }
 
 fn create_durably(disk: &dyn Disk, path: &Path, create: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-    let mut made = Vec::new();
+    let mut names = SyncSet::on(disk);
     for dir in path.ancestors().filter(|dir| !dir.as_os_str().is_empty()) {
         if disk.stat(dir)?.is_some() {
             break;
         }
-        made.push(dir);
+        names.add_name(dir);
     }
     create()?;
-    for above in made.iter().filter_map(|dir| dir.parent()) {
-        disk.sync_dir(if above.as_os_str().is_empty() { Path::new(".") } else { above })?;
-    }
-    Ok(())
+    names.sync()
 }
 
 /// Reads a whole small file; `None` if it is missing.
@@ -46,18 +43,7 @@ pub fn read_small(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
 
 /// Replaces a file atomically and durably.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    rename_into_place(disk, path, bytes)?;
-    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))
-}
-
-/// Writes and syncs `<path>.tmp`, and renames it over `path`. Until the directory is synced, a power failure may bring back
-/// the old file.
-pub(crate) fn rename_into_place(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
-    let file = disk.open(&temporary, Access::Replace)?;
-    file.write_at(&mut [IoSlice::new(bytes)], 0)?;
-    file.sync()?;
-    disk.rename(&temporary, path)
+    let mut set = SyncSet::on(disk);
+    set.replace(path, bytes)?;
+    set.sync()
 }

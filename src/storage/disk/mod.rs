@@ -29,6 +29,7 @@ mod read_only;
 mod region;
 mod rewrite;
 mod stats;
+mod sync_set;
 mod templates;
 mod whole_file;
 
@@ -47,7 +48,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
-pub(crate) use durable::rename_into_place;
 pub use durable::{create_dir_durably, create_log_dir_durably, read_small, replace_file};
 pub use failures::{FailureWatch, is_failure_list};
 pub use file_size::{file_bytes_max, survive_file_size_limit};
@@ -77,6 +77,7 @@ pub(crate) use rewrite::Rewriter;
 use rustix::fs::{Advice, AtFlags, FileType, OFlags, StatxFlags, fadvise, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 pub use stats::{DiskStats, FileKind, KindStats};
+pub use sync_set::{SyncSet, for_each_overlapped, try_for_each_overlapped};
 pub use whole_file::{
     create_dir_like, create_dir_with_mode, create_private_file, create_secret_file, open_or_create,
     open_private_log, replace_with_mode,
@@ -227,6 +228,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Whether several syncs at once take less time than one after another.
     fn overlaps_syncs(&self) -> bool {
         false
+    }
+    /// Calls `sync` with each index below `count`, in any order or at once, for a [`SyncSet`]. Each call makes at most one sync.
+    fn run_round(&self, count: usize, sync: &(dyn Fn(usize) + Sync)) {
+        for_each_overlapped(self, Vec::from_iter(0..count), sync);
     }
 }
 

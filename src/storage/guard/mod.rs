@@ -351,6 +351,11 @@ impl Disk for GuardedDisk {
     fn overlaps_syncs(&self) -> bool {
         self.inner.overlaps_syncs()
     }
+
+    fn run_round(&self, count: usize, sync: &(dyn Fn(usize) + Sync)) {
+        // This thread waits also for the syncs that others make.
+        checked_sync(&self.health.directory.display(), || self.inner.run_round(count, sync));
+    }
 }
 
 impl ReadFile for GuardedFile {

@@ -3,21 +3,18 @@
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use klamm_types::ByteSize;
-use klamm_workers::for_each_parallel;
 use parking_lot::Mutex;
 
 use super::contents::{Contents, JournalDamage, Source, open_sources};
 use super::entry::SegmentName;
 use super::redo::{Plan, Redo};
-use crate::disk::{Access, Disk, Rewriter, concurrent_syncs_max};
+use crate::disk::{Access, Disk, Rewriter, try_for_each_overlapped};
 use crate::error::{StorageError, is_out_of_space};
 use crate::kept::{create_for, save_range};
 use crate::log_files::{Suffix, file_name};
-
-const THREADS_MAX: usize = 64;
 
 /// The caller holds the directory's lock. Returns the damage, whose bytes are saved in `.kept` files.
 pub fn write_back(disk: &Arc<dyn Disk>, directory: &Path) -> Result<Vec<JournalDamage>, StorageError> {
@@ -44,11 +41,9 @@ fn write_segments(
     redo: &Redo,
 ) -> Result<Vec<JournalDamage>, StorageError> {
     let segments: Vec<&SegmentName> = redo.contents.segments.keys().collect();
-    let threads = if disk.overlaps_syncs() { concurrent_syncs_max(THREADS_MAX) } else { 1 };
     let damage = Mutex::new(Vec::new());
-    let failure = OnceLock::new();
     let superseded = Mutex::new(Vec::new());
-    for_each_parallel(segments, threads, 1, |segment| {
+    let outcome = try_for_each_overlapped(disk, segments, |segment| {
         let path = segment.path_in(directory);
         let written = redo.plan(segment).and_then(|plan| {
             let Some(plan) = plan else { return Ok(()) };
@@ -61,9 +56,9 @@ fn write_segments(
             }
             Ok(())
         });
-        if let Err(error) = written.map_err(|error| with_needed_space(error, &redo.contents)) {
-            drop(failure.set(StorageError::io("write the journal back to", &path)(error)));
-        }
+        written
+            .map_err(|error| with_needed_space(error, &redo.contents))
+            .map_err(StorageError::io("write the journal back to", &path))
     });
     let superseded = superseded.into_inner();
     if let Some(first) = superseded.iter().min() {
@@ -74,7 +69,7 @@ fn write_segments(
             klamm_types::plural(superseded.len() as u64, "log"),
         );
     }
-    failure.into_inner().map_or_else(|| Ok(damage.into_inner()), Err)
+    outcome.map(|()| damage.into_inner())
 }
 
 fn with_needed_space(error: io::Error, contents: &Contents) -> io::Error {

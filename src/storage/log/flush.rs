@@ -13,7 +13,7 @@ use super::names::UnsyncedNames;
 use super::recovery_snapshots::PendingSnapshot;
 use super::{FlushKind, LastBatch, Log};
 use crate::checkpoint::PARTITION_METADATA_FILE;
-use crate::disk::{Access, DiskFile};
+use crate::disk::{Access, DiskFile, SyncSet};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_files::{LogLocation, Suffix};
@@ -56,47 +56,46 @@ impl FlushTicket {
         self.rest.is_none_or(|rest| rest > offset)
     }
 
-    /// Blocks on the disk. An error takes the log directory offline; a failed sync is never retried.
+    /// Blocks on the disk, for one round, or two with new leader epochs. An error takes the log directory offline; a failed sync is
+    /// never retried.
     pub fn sync(&self) -> Result<(), StorageError> {
-        self.sync_segments(&|| true)?;
-        self.sync_rest(&|| true).map(drop)
+        self.sync_with_rest(self.segment_set(), &|| true).map(drop)
     }
 
-    /// The first half of [`FlushTicket::sync`]. Each half stops between two files unless it `is_needed`, and returns whether it
-    /// was completed.
-    pub fn sync_segments(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
-        self.sync_files(&self.segments, is_needed)
+    /// The first half of [`FlushTicket::sync`], for a log whose acknowledgements must not wait for the second. See
+    /// [`SyncSet::sync_while`].
+    pub fn sync_segments(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<bool, StorageError> {
+        self.segment_set()
+            .sync_while(is_needed)
+            .map_err(StorageError::io("sync a file of", &self.location.dir))
     }
 
-    fn sync_files(
+    pub fn sync_rest(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<bool, StorageError> {
+        self.sync_with_rest(SyncSet::on(&*self.location.disk), is_needed)
+    }
+
+    fn segment_set(&self) -> SyncSet<'_> {
+        SyncSet::on(&*self.location.disk).with_files(self.segments.iter().cloned())
+    }
+
+    fn sync_with_rest(
         &self,
-        files: &[Arc<dyn DiskFile>],
-        is_needed: &dyn Fn() -> bool,
+        set: SyncSet<'_>,
+        is_needed: &(dyn Fn() -> bool + Sync),
     ) -> Result<bool, StorageError> {
-        for file in files {
-            file.sync().map_err(StorageError::io("sync a file of", &self.location.dir))?;
-            if !is_needed() {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    pub fn sync_rest(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         let dir = &self.location.dir;
-        if !self.sync_files(&self.files, is_needed)? {
-            return Ok(false);
-        }
-        if self.names.needs_parent_sync
-            && let Some(directory) = dir.parent()
-        {
-            self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
+        let mut set = set.with_files(self.files.iter().cloned());
+        if self.names.needs_parent_sync {
+            set.add_name(dir);
         }
         if let Some(epochs) = &self.epochs {
             // This also syncs the directory.
-            epochs.store(&self.location)?;
+            epochs.store_with(&mut set, &self.location)?;
         } else if self.names.needs_dir_sync {
-            self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
+            set.add_dir(dir);
+        }
+        if !set.sync_while(is_needed).map_err(StorageError::io("sync a file of", dir))? {
+            return Ok(false);
         }
         if let Some(snapshot) = &self.recovery_snapshot {
             snapshot.write(&self.location, &self.generation);
@@ -132,7 +131,8 @@ impl Log {
             self.unsynced_snapshots.iter().copied().filter(|offset| *offset <= limit).collect();
         files.extend(self.snapshot_files(&snapshots)?);
         let recovery_snapshot = if rest.is_none() { self.take_recovery_snapshot()? } else { None };
-        if recovery_snapshot.is_some() {
+        if recovery_snapshot.is_some() && !self.unsynced_indexes.contains(&self.active_segment_base_offset())
+        {
             self.segments[self.segments.len() - 1].indexes_to_sync(&self.location, &mut files)?;
         }
         if self.has_unsynced_topic_id {
@@ -172,7 +172,7 @@ impl Log {
     fn snapshot_files(&self, offsets: &[Offset]) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
         let mut files = Vec::new();
         // Truncation and retention may have removed some again.
-        for offset in offsets.iter().filter(|offset| self.producers.snapshots().contains(offset)) {
+        for offset in self.producers.snapshots().iter().filter(|offset| offsets.contains(offset)) {
             let path = self.location.file(*offset, Suffix::Snapshot);
             files
                 .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);

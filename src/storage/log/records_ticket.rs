@@ -3,21 +3,17 @@
 //! That advances [`Log::durable_offset`]. Recovery rebuilds the indexes, the producer state and the leader epochs from those bytes,
 //! so their files are left to a [flush](super::flush) in the background, and only that advances the recovery point.
 
-use std::path::Path;
 use std::sync::Arc;
-use std::thread;
 
 use klamm_types::Offset;
 
 use super::flush::TICKET_SEGMENTS_MAX;
 use super::names::UnsyncedNames;
 use super::{FlushKind, LastBatch, Log};
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, SyncSet};
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
 use crate::offset_checkpoints::Generation;
-
-const THREAD_STACK_BYTES: usize = 256 << 10;
 
 /// Holds no lock. Of two syncs of a file at once, only one learns of an error. So a log may have only one such ticket in progress,
 /// and none during [`super::FlushTicket::sync_segments`], or while its directory is renamed.
@@ -33,61 +29,18 @@ pub struct RecordsTicket {
     location: LogLocation,
 }
 
-#[derive(Clone, Copy)]
-enum Part<'a> {
-    File(&'a dyn DiskFile),
-    Directory(&'a Path),
-}
-
 impl RecordsTicket {
-    /// Blocks on the disk. An error takes the log directory offline. It stops between two syncs unless it `is_needed`, and returns
-    /// whether it was completed.
-    pub fn sync(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
+    /// Blocks on the disk, for one round. An error takes the log directory offline. See [`SyncSet::sync_while`].
+    pub fn sync(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<bool, StorageError> {
         let dir = &self.location.dir;
-        let mut parts: Vec<Part<'_>> = self.files.iter().map(|file| Part::File(&**file)).collect();
+        let mut set = SyncSet::on(&*self.location.disk).with_files(self.files.iter().cloned());
         if self.names.needs_dir_sync {
-            parts.push(Part::Directory(dir));
+            set.add_dir(dir);
         }
         if self.names.needs_parent_sync {
-            parts.extend(dir.parent().map(Part::Directory));
+            set.add_name(dir);
         }
-        if self.location.disk.overlaps_syncs() {
-            return self.sync_together(&parts).map(|()| true);
-        }
-        for part in parts {
-            self.sync_part(part)?;
-            if !is_needed() {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// No part depends on another, since nothing is acknowledged before all are synced.
-    fn sync_together(&self, parts: &[Part<'_>]) -> Result<(), StorageError> {
-        let Some((first, others)) = parts.split_first() else { return Ok(()) };
-        thread::scope(|scope| {
-            let mut threads = Vec::new();
-            for &part in others {
-                let builder = thread::Builder::new().name("flush".to_owned()).stack_size(THREAD_STACK_BYTES);
-                match builder.spawn_scoped(scope, move || self.sync_part(part)) {
-                    Ok(thread) => threads.push(thread),
-                    Err(_) => self.sync_part(part)?,
-                }
-            }
-            self.sync_part(*first)?;
-            for thread in threads {
-                thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-            }
-            Ok(())
-        })
-    }
-
-    fn sync_part(&self, part: Part<'_>) -> Result<(), StorageError> {
-        match part {
-            Part::File(file) => file.sync().map_err(StorageError::io("sync a file of", &self.location.dir)),
-            Part::Directory(dir) => self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir)),
-        }
+        set.sync_while(is_needed).map_err(StorageError::io("sync a file of", dir))
     }
 }
 

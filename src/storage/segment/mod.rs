@@ -28,7 +28,7 @@ use recent::RecentBatches;
 pub(crate) use recover::{RecoveryRules, Replay};
 pub use seek::ColdSeek;
 
-use super::disk::{Access, DiskFile, Region};
+use super::disk::{Access, DiskFile, Region, SyncSet};
 use super::error::StorageError;
 use super::log_files::{LogLocation, Suffix};
 use super::offset_index::OffsetIndex;
@@ -644,10 +644,7 @@ impl Segment {
 
     /// Syncs the log and its indexes.
     pub(super) fn sync(&self, location: &LogLocation) -> Result<(), StorageError> {
-        let files = self.files_to_sync(location)?;
-        files
-            .iter()
-            .try_for_each(|file| file.sync())
-            .map_err(StorageError::io("sync a file of", &location.dir))
+        let set = SyncSet::on(&*location.disk).with_files(self.files_to_sync(location)?);
+        set.sync().map_err(StorageError::io("sync a file of", &location.dir))
     }
 }

@@ -5,7 +5,7 @@ use klamm_types::Offset;
 use klamm_workers::SyncException;
 
 use super::Segment;
-use crate::disk::Access;
+use crate::disk::{Access, SyncSet};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::OffsetIndex;
@@ -79,8 +79,9 @@ impl Segment {
         if self.sealed {
             let sealed = offsets.seal().and_then(|()| times.seal());
             // No later flush covers these files.
-            let synced = sealed.and_then(|()| offsets.file().sync()).and_then(|()| times.file().sync());
-            synced.map_err(StorageError::io("write", &path))?;
+            let set =
+                SyncSet::on(&*location.disk).with_files([offsets.file(), times.file()].into_iter().cloned());
+            sealed.and_then(|()| set.sync()).map_err(StorageError::io("write", &path))?;
             for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
                 let from = written_at.file(self.base, suffix);
                 let to = location.file(self.base, suffix);

@@ -6,11 +6,12 @@
 //! All randomness comes from seeds.
 //!
 //! Run a workload once after [`FaultyDisk::record`]. Each resulting [`CrashPoint`] is the file system during one
-//! modifying call, and can be restarted any number of times.
+//! modifying call, and can be restarted any number of times. Within a round of syncs, any [subset](rounds) may have completed.
 
 mod contents;
 mod quota;
 mod random;
+mod rounds;
 mod tree;
 
 use std::fmt;
@@ -29,6 +30,7 @@ use nix::libc;
 use parking_lot::Mutex;
 pub use quota::Quota;
 use random::Random;
+use rounds::{Rounds, Subset};
 use tree::{NodeId, Tree, errno};
 
 /// Which unsynced changes survive a power failure.
@@ -71,23 +73,25 @@ pub struct CrashPoint {
     /// The operation and its path.
     pub call: String,
     tree: Arc<Tree>,
+    /// The syncs of a round that have completed since `tree`.
+    completed: Subset,
 }
 
 impl fmt::Debug for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "change {}: {}", self.change, self.call)
+        write!(f, "change {}: {}{}", self.change, self.call, self.completed)
     }
 }
 
 impl CrashPoint {
     /// The disk after a power failure at this point.
     pub fn restart(&self, survival: Survival) -> Arc<FaultyDisk> {
-        FaultyDisk::over(self.tree.survive(survival))
+        FaultyDisk::over(self.completed.apply_to(&self.tree).survive(survival))
     }
 
     /// The disk after the process is killed at this point. What was not synced can still be lost.
     pub fn after_kill(&self) -> Arc<FaultyDisk> {
-        FaultyDisk::over(Tree::clone(&self.tree))
+        FaultyDisk::over(self.completed.apply_to(&self.tree).into_owned())
     }
 
     /// Whether the call renames or removes something.
@@ -107,6 +111,7 @@ struct State {
     changes: u64,
     calls: u64,
     syncs: u64,
+    rounds: Rounds,
     crash_points: Option<Vec<CrashPoint>>,
     failing: Option<(u64, Failure)>,
     /// So many syncs of files remain until one fails.
@@ -141,6 +146,7 @@ impl FaultyDisk {
             changes: 0,
             calls: 0,
             syncs: 0,
+            rounds: Rounds::default(),
             crash_points: None,
             failing: None,
             syncs_to_failure: None,
@@ -169,6 +175,7 @@ impl FaultyDisk {
             change: state.changes + 1,
             call: "the end".to_owned(),
             tree: Arc::new(state.tree.clone()),
+            completed: Subset::default(),
         });
         crash_points
     }
@@ -286,8 +293,12 @@ impl State {
 
     /// Counts a modifying call, and returns the errno to inject.
     fn change(&mut self, what: &str, path: &Path) -> Result<(), i32> {
-        self.calls += 1;
         self.changes += 1;
+        self.fault(what, path)
+    }
+
+    fn fault(&mut self, what: &str, path: &Path) -> Result<(), i32> {
+        self.calls += 1;
         if let Some((_, number)) = self.dead.iter().find(|(dead, _)| path.starts_with(dead)) {
             return Err(*number);
         }
@@ -309,7 +320,8 @@ impl State {
     fn note(&mut self, what: &str, path: &Path) {
         if let Some(crash_points) = &mut self.crash_points {
             let call = format!("{what} {}", path.display());
-            crash_points.push(CrashPoint { change: self.changes, call, tree: Arc::new(self.tree.clone()) });
+            let (tree, completed) = (Arc::new(self.tree.clone()), Subset::default());
+            crash_points.push(CrashPoint { change: self.changes, call, tree, completed });
         }
     }
 
@@ -385,25 +397,24 @@ impl State {
             self.failing = Some((self.calls + 1, Failure::EIO));
         }
         self.syncs_to_failure = self.syncs_to_failure.and_then(|count| count.checked_sub(1));
-        if let Err(number) = self.change("sync", &file.path).and_then(|()| self.quota.admit_sync(&self.tree))
-        {
+        if let Err(number) = self.fault("sync", &file.path).and_then(|()| self.quota.admit_sync(&self.tree)) {
+            self.changes += 1;
             self.tree.file_mut(file.id)?.contents.fail_sync();
             return Err(errno(number));
         }
-        // Record the crash point before the sync takes effect.
-        self.note("sync", &file.path);
-        self.tree.file_mut(file.id)?.contents.sync();
+        self.begin_sync(file.id, &file.path);
         Ok(())
     }
 
     fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
         self.syncs += 1;
-        if let Err(number) = self.change("sync", path) {
+        if let Err(number) = self.fault("sync", path) {
+            self.changes += 1;
             self.tree.lose_names(path)?;
             return Err(errno(number));
         }
-        self.note("sync", path);
-        self.tree.sync_dir(path)
+        self.begin_sync(self.tree.existing_dir(path)?, path);
+        Ok(())
     }
 }
 
@@ -475,6 +486,12 @@ impl Disk for FaultyDisk {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.state.lock().sync_dir(dir)
+    }
+
+    fn run_round(&self, count: usize, sync: &(dyn Fn(usize) + Sync)) {
+        self.state.lock().begin_round();
+        (0..count).for_each(sync);
+        self.state.lock().end_round();
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {

@@ -1,6 +1,8 @@
 //! What the faulty disk keeps, loses and refuses.
 
-use klamm_storage::disk::{read_small, replace_file};
+use std::collections::BTreeSet;
+
+use klamm_storage::disk::{SyncSet, read_small, replace_file};
 
 use super::*;
 
@@ -58,6 +60,46 @@ fn a_replaced_file_is_old_or_new_at_every_moment() {
     }
     let last = crash_points.last().unwrap().restart(Survival::Nothing);
     assert_eq!(read(&last, "/a/x").as_deref(), Some(&b"newer"[..]));
+}
+
+/// Three files whose names are durable, and a fourth that vouches for them.
+fn set_with_witness(disk: &FaultyDisk) -> SyncSet<'_> {
+    dir(disk, "/a");
+    let files = ["/a/0", "/a/1", "/a/2"].map(|path| write(disk, path, b"x"));
+    disk.sync_dir(Path::new("/a")).unwrap();
+    let mut set = SyncSet::on(disk).with_files(files);
+    set.replace(Path::new("/a/witness"), b"x").unwrap();
+    set
+}
+
+#[test]
+fn a_power_failure_finds_any_subset_of_a_round_complete_and_a_rename_only_after_all() {
+    let disk = FaultyDisk::new();
+    let set = set_with_witness(&disk);
+    disk.record();
+    set.sync().unwrap();
+    let mut seen = BTreeSet::new();
+    for moment in disk.crash_points().iter().flat_map(CrashPoint::in_every_order) {
+        let left = moment.restart(Survival::Names);
+        let is_whole = |name| read(&left, &format!("/a/{name}")).is_some_and(|bytes| bytes == b"x");
+        let whole = ["0", "1", "2"].map(is_whole);
+        if read(&left, "/a/witness").is_some() {
+            assert!(whole == [true; 3] && is_whole("witness"), "{moment:?}");
+        }
+        seen.insert((whole, is_whole("witness.tmp") || is_whole("witness")));
+    }
+    assert_eq!(seen.len(), 16);
+}
+
+#[test]
+fn a_failed_sync_fails_its_set_and_nothing_is_renamed() {
+    for nth in 1..=4 {
+        let disk = FaultyDisk::new();
+        let set = set_with_witness(&disk);
+        disk.fail_sync(nth);
+        assert_eq!(set.sync().unwrap_err().raw_os_error(), Some(libc::EIO));
+        assert_eq!(read(&disk, "/a/witness"), None);
+    }
 }
 
 #[test]

@@ -172,14 +172,20 @@ impl Tree {
         Ok(())
     }
 
-    pub(super) fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
+    pub(super) fn existing_dir(&self, path: &Path) -> io::Result<NodeId> {
         let id = self.existing(path)?;
-        self.dir(id)?;
-        if let Some(Node::Directory(dir)) = self.nodes.get_mut(&id).map(Arc::make_mut) {
-            dir.durable = dir.live.clone();
+        self.dir(id).map(|_| id)
+    }
+
+    pub(super) fn sync(&mut self, id: NodeId) {
+        match self.nodes.get_mut(&id).map(Arc::make_mut) {
+            Some(Node::File(file)) => file.contents.sync(),
+            Some(Node::Directory(dir)) => {
+                dir.durable = dir.live.clone();
+                self.forget_unsynced_names(id);
+            }
+            None => {}
         }
-        self.forget_unsynced_names(id);
-        Ok(())
     }
 
     /// The effect of a failed directory sync: its changes are marked clean without being written.

@@ -20,7 +20,7 @@ use super::offset_map::{ENTRY_BYTES, OffsetMap};
 use super::transactions::CleanedTransactionMetadata;
 use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::deletions::DeletionQueue;
-use crate::disk::{Access, DiskFile};
+use crate::disk::{Access, DiskFile, SyncSet};
 use crate::error::StorageError;
 use crate::gaps::shows_compaction;
 use crate::log::{FlushKind, Log, SourceSegment};
@@ -554,9 +554,7 @@ impl Cleaning {
             files.extend(output.segment.files_to_sync(&location)?);
             let log_file = output.segment.log_file(&location)?;
             log_file.set_modified_ms(modified_ms).map_err(StorageError::io("set mtime of", &path))?;
-            for file in files {
-                file.sync().map_err(StorageError::io("sync", &path))?;
-            }
+            SyncSet::on(&*location.disk).with_files(files).sync().map_err(StorageError::io("sync", &path))?;
         }
         Ok(0)
     }

@@ -27,7 +27,7 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, Top
 use tokio::runtime::Runtime;
 
 use super::broker::connect;
-use super::{Count, seeds, survivals};
+use super::{Count, cuts, seeds};
 use crate::support::power_failures;
 
 const DIR: &str = "/backups/kafka";
@@ -157,7 +157,6 @@ impl Source {
             keep: self.keep,
             segment_bytes: 500,
             coordinator_partitions: 1,
-            sync_threads: 1,
             ..Settings::default()
         };
         let mut target =
@@ -313,7 +312,7 @@ fn a_backup_can_be_served_and_continued_after_a_power_cut_at_every_call() {
         };
         for (_, moment) in moments.iter().enumerate().filter(|(at, moment)| is_tried(*at, *moment)) {
             count.moments += 1;
-            for survival in survivals(moment.change, seeds) {
+            for (moment, survival) in cuts(moment, seeds) {
                 count.restarts += 1;
                 let served = runtime.block_on(check_served(&moment.restart(survival), &before));
                 let resumed = runtime.block_on(check_resumed(&moment.restart(survival), source, &expected));

@@ -12,7 +12,7 @@ use klamm_storage::{AppendOrigin, Disk, Log, LogDirContext, LogOptions, OpenHint
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
-use super::{Count, seeds, survivals};
+use super::{Count, cuts, seeds};
 use crate::support::stored::{has_text, values_in};
 
 const DIR: &str = "/data/t-0";
@@ -144,7 +144,7 @@ fn an_erasure_survives_a_power_cut_and_a_failure_at_every_call() {
     let mut count = Count { workloads: 1, ..Count::default() };
     for moment in disk.crash_points() {
         count.moments += 1;
-        for survival in survivals(moment.change, seeds(1)) {
+        for (moment, survival) in cuts(&moment, seeds(1)) {
             count.restarts += 1;
             let checked = check_and_finish(&moment.restart(survival), &expected);
             count.broken.extend(checked.err().map(|why| format!("{moment:?}, {survival:?}: {why}")));

@@ -52,7 +52,7 @@ impl Count {
         for moment in moments.iter().skip(moments.len() % step).step_by(step) {
             self.moments += 1;
             let expected = run.story.at(moment.change);
-            for survival in survivals(moment.change, seeds) {
+            for (moment, survival) in cuts(moment, seeds) {
                 self.restarts += 1;
                 let checked =
                     catch_unwind(AssertUnwindSafe(|| check(&moment.restart(survival), run.setup, &expected)));
@@ -97,6 +97,18 @@ fn survivals(moment: u64, seeds: u64) -> Vec<Survival> {
     });
     let all: Vec<Survival> = plain.into_iter().chain(drawn).collect();
     if seeds == 0 { vec![all[(moment * 5 % 8) as usize]] } else { all }
+}
+
+/// The [`survivals`] of a moment. Within a round of syncs, every subset of the round takes the place of those that have no seed.
+fn cuts(moment: &CrashPoint, seeds: u64) -> Vec<(CrashPoint, Survival)> {
+    let mut survivals = survivals(moment.change, seeds);
+    let mut cuts = Vec::new();
+    if seeds > 0 && moment.is_within_round() {
+        survivals.retain(|survival| matches!(survival, Survival::Torn(_) | Survival::Seeded(_)));
+        cuts.extend(moment.in_every_order().into_iter().map(|order| (order, Survival::Nothing)));
+    }
+    cuts.extend(survivals.into_iter().map(|survival| (moment.clone(), survival)));
+    cuts
 }
 
 #[test]

@@ -9,7 +9,7 @@ use klamm_node::{NodeOptions, RunningNode};
 use klamm_test_support::faulty_disk::FaultyDisk;
 use tokio::runtime::Runtime;
 
-use super::{Count, seeds, survivals};
+use super::{Count, cuts, seeds};
 use crate::support::{CommandOutput, klamm, run};
 
 /// Three transactions, each of which writes to both partitions.
@@ -64,7 +64,7 @@ fn a_shipper_sends_each_line_once_through_a_power_cut_at_every_call() {
     let mut count = Count { workloads: 1, ..Count::default() };
     for moment in moments.iter().rev().step_by(if seeds(0) == 0 { 7 } else { 1 }) {
         count.moments += 1;
-        for survival in survivals(moment.change, seeds(0)) {
+        for (moment, survival) in cuts(moment, seeds(0)) {
             count.restarts += 1;
             let broker = start(&runtime, &moment.restart(survival));
             let shipped = command(&broker, home.path(), SHIP);
@@ -102,7 +102,7 @@ fn a_pipe_in_a_directory_is_exactly_once_through_a_power_cut_at_every_call() {
     let mut count = Count { workloads: 1, ..Count::default() };
     for moment in moments.iter().rev().step_by(if seeds(0) == 0 { 11 } else { 1 }) {
         count.moments += 1;
-        for survival in survivals(moment.change, seeds(0)) {
+        for (moment, survival) in cuts(moment, seeds(0)) {
             count.restarts += 1;
             let broker = start(&moment.restart(survival));
             let piped = [(); 2].map(|()| command(&broker, home.path(), PIPE));
