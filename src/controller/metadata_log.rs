@@ -13,7 +13,7 @@ use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
 use klamm_metadata::{Image, MetadataRecord};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::{BatchBuilder, Compression};
-use klamm_storage::disk::replace_file;
+use klamm_storage::disk::SyncSet;
 use klamm_storage::{AppendOrigin, Disk, Log, LogDirContext, LogOptions, OpenHints, ReadError};
 use klamm_types::{Assignment, LeaderEpoch, METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
@@ -54,7 +54,6 @@ impl MetadataDir<'_> {
 
     /// Writes what `kafka-storage format` writes: the initial features and, as with `--standalone`, the voters.
     pub(super) fn format(&self, voters: Option<VotersRecord>) -> Result<(), ControllerError> {
-        let directory = &self.identity.metadata_dir;
         let dir = self.identity.dir();
         let head = SnapshotHead {
             id: SnapshotId::BOOTSTRAP,
@@ -67,9 +66,10 @@ impl MetadataDir<'_> {
             snapshot.append(&record)?;
         }
         let path = dir.join(SnapshotId::BOOTSTRAP.file_name());
-        replace_file(self.disk(), &path, &snapshot.finish()?).map_err(io(&path))?;
-        // Persist the new directory's entry in its parent.
-        self.disk().sync_dir(directory).map_err(io(directory))
+        let mut set = SyncSet::on(self.disk());
+        set.add_name(&dir);
+        set.replace(&path, &snapshot.finish()?).map_err(io(&path))?;
+        set.sync().map_err(io(&path))
     }
 
     /// Opens the log and truncates a torn tail.
@@ -218,15 +218,13 @@ impl MetadataLog {
         self.batch.build_into(out).map_err(unwritable)
     }
 
-    /// Appends complete batches without flushing them. Earlier appends are flushed first, so that a power failure
-    /// cannot leave a gap between two segments.
+    /// Appends complete batches without flushing them.
     pub(super) fn append(
         &mut self,
         epoch: LeaderEpoch,
         batches: &[u8],
         now_ms: i64,
     ) -> Result<(), ControllerError> {
-        self.log.flush()?;
         self.log.append_as_leader(batches, epoch, AppendOrigin::Quorum, now_ms)?;
         self.note_appended(batches.len() as u64, now_ms);
         Ok(())

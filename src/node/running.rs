@@ -232,9 +232,11 @@ impl BrokerNode {
         {
             lifecycle::controlled_shutdown(&core, &registration).await;
         }
-        let stopped =
+        let closing =
             broker.stop(DRAIN_TIMEOUT).await.map_err(|error| StopError::Internal(error.to_string()))?;
-        core.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
+        let (stopped, metadata_closed) = tokio::join!(closing, core.controller.shutdown());
+        let stopped = stopped.map_err(|error| StopError::Internal(error.to_string()))?;
+        metadata_closed.map_err(|error| StopError::Internal(error.to_string()))?;
         if let Some(listener) = controller_listener {
             listener.close(DRAIN_TIMEOUT).await;
         }

@@ -44,6 +44,8 @@ pub(super) struct ReplicaLog {
     part: Option<Part>,
     /// A write of that snapshot was refused, which the next check of space reports.
     refusal: Option<NoSpace>,
+    /// While a standalone node starts, one flush follows all its appends.
+    pub(super) defers_flush: bool,
 }
 
 #[derive(Debug)]
@@ -93,7 +95,8 @@ impl ReplicaLog {
         }
         let wants_dynamic_voters = disk.stat(&dynamic_marker).map_err(io(&dynamic_marker))?.is_some();
         let may_vote = disk.stat(&marker).map_err(io(&marker))?.is_none();
-        let mut log = Self { inner: home.open(replayed)?, dir, clock, part: None, refusal: None };
+        let mut log =
+            Self { inner: home.open(replayed)?, dir, clock, part: None, refusal: None, defers_flush: false };
         if wants_dynamic_voters && log.end_offset() > Offset::ZERO {
             disk.remove_file(&dynamic_marker).map_err(io(&dynamic_marker))?;
         }
@@ -148,7 +151,8 @@ impl ReplicaLog {
             membership.add_voters(voters_offset, voters);
             membership.add_kraft_version(voters_offset, 1);
         }
-        let log = Self { inner: home.open(replayed)?, dir, clock, part: None, refusal: None };
+        let log =
+            Self { inner: home.open(replayed)?, dir, clock, part: None, refusal: None, defers_flush: false };
         Ok(Opened {
             log,
             local,
@@ -345,6 +349,9 @@ impl QuorumLog for ReplicaLog {
     }
 
     fn flush(&mut self) -> Result<(), LogFailure> {
+        if self.defers_flush {
+            return Ok(());
+        }
         self.inner.log.flush().map_err(|error| failure(&error))
     }
 

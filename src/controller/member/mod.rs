@@ -346,7 +346,7 @@ impl Member {
 
     /// Applies retention and starts a snapshot if one is due.
     fn maintain(&mut self) {
-        if self.has_failed() {
+        if self.has_failed() || self.quorum.log().defers_flush {
             return;
         }
         let now_ms = self.clock.now_ms();

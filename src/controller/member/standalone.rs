@@ -37,7 +37,7 @@ impl Member {
         let controller = Vec::from_iter(is_supported.then(|| register_controller(&node)));
         let promises = self.image.promises_to_register().merged(node.promises.features());
         let broker = NodeIdentity { promises, ..node.clone() };
-        self.commit(vec![
+        self.finish_start(vec![
             Box::new(move |_| controller.clone()),
             Box::new(move |context| vec![register_broker(&broker, context.next_offset)]),
             Box::new(move |context| {
@@ -57,7 +57,7 @@ impl Member {
         self.continued = Some(node);
         self.process_events();
         let record = unfence(self.node_id, self.shared.broker_epoch.load(Ordering::Relaxed));
-        self.commit(vec![Box::new(move |_| vec![record.clone()])])
+        self.finish_start(vec![Box::new(move |_| vec![record.clone()])])
     }
 
     /// Ends the standalone operation once another broker has registered or another voter was added.
@@ -97,10 +97,13 @@ impl Member {
             .map_or(Ok(()), |failure| Err(ControllerError::System(failure.description().to_owned())))
     }
 
-    /// Appends the steps' records with one flush. A quorum of one has committed them when this returns.
-    fn commit(&mut self, steps: Vec<Step>) -> Result<(), ControllerError> {
+    /// Appends the steps' records, and flushes them with those of the election, which no request or other node has seen yet. A
+    /// quorum of one has committed them when this returns.
+    fn finish_start(&mut self, steps: Vec<Step>) -> Result<(), ControllerError> {
         let (jobs, results): (Vec<_>, Vec<_>) = steps.into_iter().map(job_of).unzip();
         self.decide(jobs);
+        self.quorum.log_mut().defers_flush = false;
+        self.guard(|member| member.quorum.log_mut().flush());
         self.process_events();
         self.check_log()?;
         results.into_iter().try_for_each(|mut result| match result.try_recv() {

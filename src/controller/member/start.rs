@@ -128,7 +128,7 @@ pub(super) fn own_identity(
 }
 
 impl Member {
-    /// `shared` is what the handles have, if they exist already.
+    /// `shared` is what the handles have, if they exist already. A standalone node flushes nothing until it has unfenced its broker.
     pub(super) fn open(
         found: &FoundMetadata,
         options: &ControllerOptions,
@@ -136,12 +136,13 @@ impl Member {
         commands: &Weak<CommandSlot>,
         shared: Option<Arc<Shared>>,
     ) -> Result<Self, ControllerError> {
-        let Opened { log, local, membership, may_vote, wants_dynamic_voters, image } =
+        let Opened { mut log, local, membership, may_vote, wants_dynamic_voters, image } =
             open_log(found, options, cluster)?;
         let shared = shared.unwrap_or_else(|| Shared::new(image, log.newest(), membership.kraft_version()));
         *shared.voter_ids.lock() = membership.voter_ids();
         let is_member = cluster.is_some_and(|cluster| !cluster.is_alone);
         shared.is_member.send_replace(is_member);
+        log.defers_flush = !is_member;
         let quorum = QuorumOptions {
             listener: cluster.map(|cluster| cluster.listener.clone()).unwrap_or_default(),
             local,

@@ -20,6 +20,7 @@ use klamm_net::listener::{Attacher, Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
 use klamm_security::quotas::AddressRates;
+use klamm_storage::disk::concurrent_syncs_max;
 use klamm_storage::last_command::LastCommand;
 use klamm_storage::{LogCheckpoint, LogDirectories, StorageError};
 use klamm_types::{Clock, task};
@@ -43,8 +44,8 @@ use crate::tasks::{cleaner, full_disks, housekeeping, isr, log_ends, mover, tier
 use crate::transactions::lost_markers;
 use crate::transactions::verifier::VerifyTransactions;
 
-/// Logs closed concurrently per processor: closing waits for the disk, not for the CPU.
-const CLOSING_THREADS: usize = 8;
+/// Logs closed concurrently: closing waits for the disk, not for the CPU.
+const CLOSING_THREADS_MAX: usize = 64;
 /// The recovery of small logs mostly waits for syncs, so few processors must not limit it.
 const OPENING_THREADS_MIN: usize = 16;
 
@@ -238,8 +239,9 @@ impl RunningBroker {
         self.broker.core.failures.fatal().await;
     }
 
-    /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and closes the logs.
-    pub async fn stop(self, drain: Duration) -> Result<Stopped, BrokerError> {
+    /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and begins to close the logs. That needs no
+    /// controller.
+    pub async fn stop(self, drain: Duration) -> Result<JoinHandle<Stopped>, BrokerError> {
         let Self { broker, gate, flusher, tasks, workers } = self;
         broker.core.stopping.send_replace(true);
         gate.close(drain).await;
@@ -254,9 +256,12 @@ impl RunningBroker {
         let close = move || {
             flusher.close();
             let last_command = maintenance::last_command(&broker);
-            Stopped { points: broker.core.partitions.close(processors() * CLOSING_THREADS), last_command }
+            Stopped {
+                points: broker.core.partitions.close(concurrent_syncs_max(CLOSING_THREADS_MAX)),
+                last_command,
+            }
         };
-        Ok(spawn_blocking(close).await?)
+        Ok(spawn_blocking(close))
     }
 }
 

@@ -102,6 +102,10 @@ impl Log {
         if is_record && !self.location.disk.has_space(bytes.len() as u64, Some(now_ms)) {
             return Err(AppendError::DiskFull);
         }
+        if origin == AppendOrigin::Quorum && self.needs_roll(&incoming, now_ms)? {
+            // A gap between two segments of the metadata log is damage, so a power failure must not leave one.
+            self.flush()?;
+        }
         self.assign_epoch_start(epoch, self.log_end_offset);
         let rolled = self.maybe_roll(&incoming, now_ms)?;
         self.write_as_leader(&incoming, rolled, now_ms)
@@ -315,17 +319,19 @@ impl Log {
         })
     }
 
+    fn needs_roll(&self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Result<bool, StorageError> {
+        let Some(params) = self.roll_params(incoming, now_ms) else { return Ok(false) };
+        self.segments[self.segments.len() - 1].should_roll(&self.location, &params)
+    }
+
     /// Rolls a new segment if these batches need one.
     fn maybe_roll(&mut self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Result<bool, StorageError> {
-        let Some((first, params)) = incoming.first().zip(self.roll_params(incoming, now_ms)) else {
-            return Ok(false);
-        };
-        let slot = self.segments.len() - 1;
-        if !self.segments[slot].should_roll(&self.location, &params)? {
+        let (Some(first), Some(last)) = (incoming.first(), incoming.last()) else { return Ok(false) };
+        if !self.needs_roll(incoming, now_ms)? {
             return Ok(false);
         }
         // Start at the log end offset if possible, because recovery treats a gap between segments as data loss.
-        let reaches = params.last_offset - self.log_end_offset <= i64::from(i32::MAX);
+        let reaches = last.header.last_offset() - self.log_end_offset <= i64::from(i32::MAX);
         let base = if reaches { self.log_end_offset } else { first.header.base_offset };
         self.roll_at(base, now_ms)?;
         Ok(true)

@@ -10,8 +10,14 @@ use klamm_test_support::faulty_disk::FaultyDisk;
 use tokio::runtime::Runtime;
 
 use super::broker::{connect, exists};
-use super::{Count, seeds, survivals};
+use super::{Count, cuts, seeds};
 use crate::support::in_process::idempotent;
+
+/// The rounds of syncs in all threads. A command waits for fewer: its logs and the metadata log are closed at once, and only on this
+/// disk is a new log's folder synced in the background.
+const RECORD_ROUNDS: u64 = 4;
+const NEW_TOPIC_ROUNDS: u64 = 12;
+const NEW_DIRECTORY_ROUNDS: u64 = 22;
 
 /// With the numbers of the disk's changes after which it had its producer id, and had finished.
 struct Run {
@@ -47,17 +53,20 @@ async fn run(disk: &Arc<FaultyDisk>, topics: &[&str], value: &str) -> Run {
 fn commands_that_continue_after_each_other_survive_a_power_cut_at_every_call() {
     let (runtime, disk) = (Runtime::new().unwrap(), FaultyDisk::new());
     let mut runs = vec![runtime.block_on(run(&disk, &["t"], "0"))];
+    assert!(disk.rounds() <= NEW_DIRECTORY_ROUNDS, "{} rounds", disk.rounds());
     disk.record();
     for (number, topic) in (1..).zip(["t", "t", "u", "t"]) {
-        let syncs = disk.syncs();
+        let (syncs, rounds) = (disk.syncs(), disk.rounds());
         runs.push(runtime.block_on(run(&disk, &[topic], &number.to_string())));
         assert!(topic == "u" || disk.syncs() - syncs <= 10, "{} syncs", disk.syncs() - syncs);
+        let rounds_max = if topic == "u" { NEW_TOPIC_ROUNDS } else { RECORD_ROUNDS };
+        assert!(disk.rounds() - rounds <= rounds_max, "{} rounds for {topic}", disk.rounds() - rounds);
     }
     assert!(runs.iter().map(|it| it.producer_id).eq(0..5));
     let mut count = Count { workloads: 1, ..Count::default() };
     for moment in disk.crash_points() {
         count.moments += 1;
-        for survival in survivals(moment.change, seeds(1)) {
+        for (moment, survival) in cuts(&moment, seeds(1)) {
             count.restarts += 1;
             let Run { producer_id, found, .. } =
                 runtime.block_on(run(&moment.restart(survival), &["t"], "later"));
