@@ -635,6 +635,8 @@ impl Processor<'_> {
         let committed = Committed { offset, leader_epoch, ..Default::default() };
         let offsets = self.group.with_read_times(BTreeMap::from([(partition.clone(), committed)]));
         let topic_ids = self.state.assigned.topic_ids(&offsets);
+        // The records and the offsets then wait for the same syncs.
+        self.producer.send_open();
         self.producer.commit_offsets(&self.group, &identity, &offsets, &topic_ids).await?;
         Ok(self.producer.commit().await?)
     }

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::LogError;
 use klamm_coordinator::transactions::{
-    self, Marker, MarkerResponse, Request, Response, StepContext, TransactionRecord, batches_of, replay,
+    self, Marker, MarkerResponse, Request, Response, Status, StepContext, TransactionRecord, batches_of,
+    replay,
 };
 use klamm_metadata::authorization::named;
 use klamm_protocol::ErrorCode;
@@ -92,9 +93,7 @@ impl Shard for transactions::Shard {
         let responses = effects.responses.into_iter().chain(rejected).collect();
         let draws = effects.needs_producer_ids.then_some(SideEffect::AllocateProducerIds);
         let side_effects = effects.markers.into_iter().map(SideEffect::Mark).chain(draws).collect();
-        let must_flush = effects.records.iter().any(|record| {
-            matches!(record, TransactionRecord::Transaction { transactional_id, .. } if super::is_synced(transactional_id, around.config))
-        });
+        let must_flush = effects.records.iter().any(|record| must_flush(record, around.config));
         Ok(Effects { batches, must_flush, responses, side_effects })
     }
 
@@ -141,4 +140,13 @@ impl Shard for transactions::Shard {
             slot.services.markers.send(slot, markers);
         }
     }
+}
+
+/// The completion of a transaction can wait for the sync that begins the next one, which precedes that one's records. If a power
+/// failure takes it, the markers are only written again.
+fn must_flush(record: &TransactionRecord, config: &BrokerConfig) -> bool {
+    let TransactionRecord::Transaction { transactional_id, transaction, .. } = record else { return false };
+    let status = transaction.as_ref().map(|transaction| transaction.status);
+    let is_completion = matches!(status, Some(Status::CompleteCommit | Status::CompleteAbort));
+    !is_completion && super::is_synced(transactional_id, config)
 }

@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_coordinator::transactions::{Request, Response, Shard};
 use klamm_metadata::Image;
@@ -19,7 +20,7 @@ use klamm_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
 };
 use klamm_protocol::{ErrorCode, Message as _, Str};
-use klamm_types::{ProducerEpoch, ProducerId};
+use klamm_types::{Backoff, ProducerEpoch, ProducerId, duration_of_ms};
 use parking_lot::Mutex;
 
 use super::shard::TransactionCoordinator;
@@ -134,6 +135,40 @@ impl VerificationQuery {
             self.support.translate(received)
         };
         self.partitions.iter().map(code).collect()
+    }
+}
+
+/// The wait of a request for the end of its producer's previous transaction. That is brief, so the broker verifies again, and spares
+/// the producer its backoff and a resend.
+pub struct CompletionWait {
+    deadline: Duration,
+    backoff: Backoff,
+    attempts: u32,
+}
+
+impl CompletionWait {
+    /// The markers usually take one sync.
+    const FIRST_PAUSE: Duration = Duration::from_millis(1);
+
+    pub fn begin(core: &Core) -> Self {
+        let config = core.config();
+        let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
+        Self {
+            deadline: core.clock.elapsed() + duration_of_ms(patience_ms),
+            backoff: Backoff::up_to(Self::FIRST_PAUSE, duration_of_ms(config.verification.retry_backoff_ms)),
+            attempts: 0,
+        }
+    }
+
+    /// Whether to verify again after these `codes`. If so, it has paused.
+    pub async fn repeats(&mut self, core: &Core, query: &VerificationQuery, codes: &[ErrorCode]) -> bool {
+        let is_completing = query.support.adds() && codes.contains(&ErrorCode::ConcurrentTransactions);
+        if !is_completing || core.clock.elapsed() >= self.deadline {
+            return false;
+        }
+        self.attempts += 1;
+        core.clock.wait(self.backoff.after(self.attempts)).await;
+        true
     }
 }
 

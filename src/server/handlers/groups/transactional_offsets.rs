@@ -30,7 +30,7 @@ use crate::coordinators::{Outcome, PendingOutcome, code_for_clients};
 use crate::groups::OFFSETS_TOPIC;
 use crate::handlers::coordinated::{client_of, failure, reply_with};
 use crate::request::call::Call;
-use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
+use crate::transactions::verifier::{CompletionWait, TransactionSupport, VerificationQuery};
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 6;
@@ -72,17 +72,41 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
     call.forget_frame();
     let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
-        let codes = broker.verifier.verify(&query).await;
-        let pending = match codes.first().copied().unwrap_or(ErrorCode::NetworkException) {
-            ErrorCode::None => {
-                broker.groups.commit_transactional_offsets(client, version, commit, Some(Some(guard)))
-            }
+        let pending = match verify(&broker, version, &commit, query, guard).await {
+            Ok(guard) => broker.groups.commit_transactional_offsets(client, version, commit, Some(guard)),
             // Clients retry after this code without looking up the coordinator again.
-            ErrorCode::NetworkException => PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
-            code => PendingOutcome::Now(Err(code)),
+            Err(ErrorCode::NetworkException) => {
+                PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress))
+            }
+            Err(code) => PendingOutcome::Now(Err(code)),
         };
         call.respond(&finish(pending.outcome().await))
     })))
+}
+
+/// Returns the guard for the append, or `None` if another request has opened the transaction meanwhile.
+async fn verify(
+    broker: &Broker,
+    version: i16,
+    commit: &TransactionalCommit,
+    query: VerificationQuery,
+    mut guard: VerificationGuard,
+) -> Result<Option<VerificationGuard>, ErrorCode> {
+    let mut wait = CompletionWait::begin(&broker.core);
+    loop {
+        let codes = broker.verifier.verify(&query).await;
+        if !wait.repeats(&broker.core, &query, &codes).await {
+            return match codes.first().copied().unwrap_or(ErrorCode::NetworkException) {
+                ErrorCode::None => Ok(Some(guard)),
+                code => Err(code),
+            };
+        }
+        // The marker of the previous transaction ends a guard.
+        match begin_verification(broker, version, &query.transactional_id, commit)? {
+            Verification::Due(_, again) => guard = again,
+            Verification::Open | Verification::Off => return Ok(None),
+        }
+    }
 }
 
 /// Converts the request into an OffsetCommit for the valid partitions, and error responses for the others.

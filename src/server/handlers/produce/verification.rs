@@ -4,20 +4,15 @@
 //! and other producers pay nothing.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_protocol::{ErrorCode, Str};
 use klamm_record::BatchHeader;
 use klamm_storage::VerificationRequest;
-use klamm_types::{Backoff, duration_of_ms};
 
 use super::error::ProduceError;
 use super::{Batch, Job, State};
 use crate::broker::Broker;
-use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
-
-/// The markers of the previous transaction usually take one sync.
-const FIRST_PAUSE: Duration = Duration::from_millis(1);
+use crate::transactions::verifier::{CompletionWait, TransactionSupport, VerificationQuery};
 
 impl Job {
     /// Whether any batch still needs verification.
@@ -45,21 +40,10 @@ impl Job {
     /// Verifies the unverified batches, and appends those that pass.
     pub(super) async fn verify(&mut self, broker: &Arc<Broker>) {
         let support = TransactionSupport::of_produce(self.call.version);
-        let config = broker.core.config();
-        let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
-        let deadline = broker.core.clock.elapsed() + duration_of_ms(patience_ms);
-        let backoff = Backoff::up_to(FIRST_PAUSE, duration_of_ms(config.verification.retry_backoff_ms));
-        let mut attempts = 0;
+        let mut wait = CompletionWait::begin(&broker.core);
         while let Some((query, pending)) = self.begin_verification(broker, support) {
             let codes = broker.verifier.verify(&query).await;
-            // The previous transaction is still completing. That is brief, so retry here and spare the producer a
-            // resend.
-            if support.adds()
-                && codes.contains(&ErrorCode::ConcurrentTransactions)
-                && broker.core.clock.elapsed() < deadline
-            {
-                attempts += 1;
-                broker.core.clock.wait(backoff.after(attempts)).await;
+            if wait.repeats(&broker.core, &query, &codes).await {
                 continue;
             }
             for (at, code) in pending.into_iter().zip(codes) {
