@@ -5,11 +5,11 @@ use std::time::Duration;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::{Assignment, ClientConfig};
-use klamm_directory::Directory;
-use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
+use klamm_types::{TopicPartition, Uuid};
 
-use super::{Args, ReadOptions, read_options, set_view};
-use crate::read::cursor_file::{CursorFile, SAVE_INTERVAL};
+use super::files::Input;
+use super::request::{Offsets, Request};
+use crate::read::cursor_file::SAVE_INTERVAL;
 use crate::read::discovery::Discovery;
 use crate::read::held::Order;
 use crate::read::range::Range;
@@ -25,84 +25,102 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const MERGE_WINDOW: Duration = Duration::from_millis(100);
 
 pub(super) fn run(
-    args: &Args,
-    files: Option<Directory>,
+    request: &Request<'_>,
+    offsets: &Offsets<'_>,
+    input: Input,
     mut config: ClientConfig,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    for name in &config.group_only_properties {
-        output.warn(format_args!("{name} has no effect without '-g GROUP'"));
-    }
-    let options = read_options(args, SystemClock::new().now_ms(), output)?;
-    sink.renderer.selection.filters.extend(options.window.clone());
-    sink.cursor = args.cursor.as_deref().map(CursorFile::open).transpose()?;
+    let directory = input.directory(output)?;
     if sink.is_done() {
         return Ok(Exit::Done);
     }
-    if options.ends {
-        args.connection.timeout.limit_reading(&mut config.client);
+    if request.ends {
+        request.connection.timeout.limit_reading(&mut config.client);
     }
-    Reader::run(&args.connection, files, config, sink, output, |reader| {
-        reader.has_end = options.ends;
-        reader.idle = args.idle;
-        if !options.ends {
-            reader.output.findings().note_following();
-        }
-        consume(args, options, reader)
-    })
+    Reader::run(request.connection, directory, config, sink, output, |reader| print(request, offsets, reader))
 }
 
-fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> {
-    let mut partitions = topics::required(&options.requested, options.ends, reader)?;
-    let mut assignments = take_offline(&options, &mut partitions, reader);
-    let mut spans = if args.search.reverse || options.tail.is_some() {
-        reader.stable_spans(partitions, &options.range)?
-    } else {
-        reader.spans(partitions, &options.range)?
-    };
-    set_view(args, options.requested.may_have_several_topics(), &spans, reader.sink, reader.output);
-    if args.search.reverse {
-        spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
-        return reverse::print(reader, &spans, options.tail);
+fn print(request: &Request<'_>, offsets: &Offsets<'_>, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+    reader.has_end = request.ends;
+    reader.idle = request.idle;
+    if !request.ends {
+        reader.output.findings().note_following();
     }
-    let is_salvage = matches!(&reader.source, Source::Directory { directory, .. } if directory.is_salvage());
-    let merges = (args.format.prints_json() || options.is_since_time) && args.cursor.is_none() && !is_salvage;
-    if let Some(count) = options.tail {
+    let mut partitions = topics::required(&offsets.requested, request.ends, reader)?;
+    let mut assignments = take_offline(offsets, &mut partitions, reader);
+    let mut spans = if offsets.is_reversed || offsets.tail.is_some() {
+        reader.stable_spans(partitions, &offsets.range)?
+    } else {
+        reader.spans(partitions, &offsets.range)?
+    };
+    request.set_view(&spans, reader.sink, reader.output);
+    if offsets.is_reversed {
+        check_starts(&mut spans, reader)?;
+        return reverse::print(reader, &spans, offsets.tail);
+    }
+    if let Some(count) = offsets.tail {
         backward::print_last(reader, &spans, count, Order::Timestamp)?;
-        if options.ends || reader.sink.is_done() {
+        if request.ends || reader.sink.is_done() {
             return backward::complete_last(reader, &spans, count);
         }
         assignments.extend(spans.iter().map(|span| span.assignment(span.latest, None)));
-    } else {
-        resume(&mut spans, reader)?;
-        if args.cursor.is_some() && spans.is_empty() && !reader.skipped.is_empty() {
-            return Ok(());
+        return print_rest(offsets, &spans, assignments, reader);
+    }
+    resume(&mut spans, reader)?;
+    if offsets.cursor.is_some() && spans.is_empty() && !reader.skipped.is_empty() {
+        return Ok(());
+    }
+    check_starts(&mut spans, reader)?;
+    if merges(offsets, reader) && spans.iter().filter(|span| span.start < span.latest).count() > 1 {
+        merge::print_existing(reader, &mut spans)?;
+    }
+    for span in &spans {
+        assignments.push(span.assignment(span.start, span.end.or(request.ends.then_some(span.latest))));
+    }
+    print_rest(offsets, &spans, assignments, reader)
+}
+
+/// Prints records as they arrive, up to the ends of the `assignments` if they have any.
+fn print_rest(
+    offsets: &Offsets<'_>,
+    spans: &[Span],
+    assignments: Vec<Assignment>,
+    reader: &mut Reader<'_>,
+) -> anyhow::Result<()> {
+    let merges = merges(offsets, reader);
+    let mut options = follow::Options { hints_at_waiting: reader.idle.is_none(), ..follow::Options::TO_END };
+    if !reader.has_end {
+        options.report_interval = CHECK_INTERVAL;
+        if merges {
+            options.window = MERGE_WINDOW;
         }
-        spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
-        if merges && spans.iter().filter(|span| span.start < span.latest).count() > 1 {
-            merge::print_existing(reader, &mut spans)?;
-        }
-        for span in &spans {
-            assignments.push(span.assignment(span.start, span.end.or(options.ends.then_some(span.latest))));
+        if !is_salvage(reader) {
+            options.discovery =
+                Some(Discovery::start(&reader.source, offsets.requested.clone(), CHECK_INTERVAL));
         }
     }
-    let ends = options.ends;
-    let discovery =
-        (!is_salvage && !ends).then(|| Discovery::start(&reader.source, options.requested, CHECK_INTERVAL));
-    let report_interval = match reader.sink.cursor {
-        Some(_) => SAVE_INTERVAL,
-        None if ends => Duration::MAX,
-        None => CHECK_INTERVAL,
-    };
-    let hints_at_waiting = reader.idle.is_none();
-    let window = if merges && !ends { MERGE_WINDOW } else { Duration::ZERO };
-    follow::print(
-        reader,
-        assignments,
-        follow::Options { discovery, window, report_interval, hints_at_waiting },
-    )?;
-    overtaking::read_on(reader, &spans, if merges { merge::print_all } else { follow::print_to_end })
+    if offsets.cursor.is_some() {
+        options.report_interval = SAVE_INTERVAL;
+    }
+    follow::print(reader, assignments, options)?;
+    overtaking::read_on(reader, spans, if merges { merge::print_all } else { follow::print_to_end })
+}
+
+fn is_salvage(reader: &Reader<'_>) -> bool {
+    matches!(&reader.source, Source::Directory { directory, .. } if directory.is_salvage())
+}
+
+fn merges(offsets: &Offsets<'_>, reader: &Reader<'_>) -> bool {
+    offsets.merges && !is_salvage(reader)
+}
+
+fn check_starts(spans: &mut [Span], reader: &mut Reader<'_>) -> anyhow::Result<()> {
+    for span in spans {
+        span.check_start(reader.output)?;
+    }
+    Ok(())
 }
 
 /// Moves `spans` to the cursor, if there is one, and removes those that it does not fit.
@@ -122,7 +140,7 @@ fn resume(spans: &mut Vec<Span>, reader: &mut Reader<'_>) -> anyhow::Result<()> 
 /// Removes offline partitions from `partitions`, and reports them as errors. A consumer that follows from the beginning
 /// needs no offsets, so it gets assignments that wait for them instead.
 fn take_offline(
-    options: &ReadOptions,
+    offsets: &Offsets<'_>,
     partitions: &mut Vec<TopicPartition>,
     reader: &mut Reader<'_>,
 ) -> Vec<Assignment> {
@@ -130,8 +148,8 @@ fn take_offline(
     let retries_forever =
         matches!(&reader.source, Source::Cluster { options, .. } if options.retries_forever);
     let is_from_beginning =
-        options.tail.is_none() && options.range == Range::default() && reader.sink.cursor.is_none();
-    if retries_forever && !options.ends && is_from_beginning {
+        offsets.tail.is_none() && offsets.range == Range::default() && offsets.cursor.is_none();
+    if retries_forever && !reader.has_end && is_from_beginning {
         return offline.into_keys().map(|partition| from_beginning(partition, Uuid::default())).collect();
     }
     reader.skip(offline);

@@ -21,6 +21,7 @@ use klamm_types::{METADATA_TOPIC, TopicName, suggest};
 use super::Args;
 use crate::read::topics;
 
+#[derive(Default)]
 pub(super) struct Input {
     /// Those that are read as they are now.
     pub(super) files: Option<Directory>,

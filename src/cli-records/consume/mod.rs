@@ -5,14 +5,15 @@
 //! compaction gaps.
 //!
 //! 1. [`files`] opens the arguments that are files, and not topics.
-//! 2. The [flags](crate::read::flags) set up the client's configuration and a [sink](crate::read::sink), which decodes, selects
-//!    and prints records.
-//! 3. With `-g` or a `group.id`, a member of the [`group`] feeds the sink. Otherwise [`assigned`] finds the offsets to read, and a
+//! 2. The other flags become a checked [`request`].
+//! 3. A [sink](crate::read::sink) is set up, which decodes, selects and prints records.
+//! 4. With `-g` or a `group.id`, a member of the [`group`] feeds the sink. Otherwise [`assigned`] finds the offsets to read, and a
 //!    [reader](crate::read::reader) takes their records from a cluster or a directory.
 
 mod assigned;
 mod files;
 mod group;
+mod request;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,22 +23,18 @@ use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, Usage, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{no_such_topic, split_position};
-use klamm_cli_base::process::was_stdout_closed;
-use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_client::TopicPattern;
+use klamm_client::{ClientConfig, TopicPattern};
+use request::{Reading, Request};
 
 use crate::audit::{AuditArgs, Auditor};
 use crate::audit_tally::Side;
-use crate::member::subscription;
+use crate::read::cursor_file::CursorFile;
 use crate::read::decoding::Decoder;
-use crate::read::discovery::Requested;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
-use crate::read::range::Range;
 use crate::read::search_flags::{SearchFlags, UNRESUMABLE};
 use crate::read::sink::Sink;
-use crate::read::source::Span;
 use crate::read::times::TimeFlags;
 use crate::read::topics;
 
@@ -221,74 +218,19 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     take_position(&mut args)?;
     let input = files::open(&mut args, output)?;
-    let args = &args;
-    let sink = sink(args, output.is_terminal())?;
-    setup(args, output.is_terminal()).run(sink, output, |mut config, sink, output| {
-        config.consumer.skips_corrupt = args.skip_damaged;
-        if args.decode {
-            sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &topic_names(args))?);
-        }
-        let group_id = args.group.clone().or_else(|| config.group.id.clone());
-        let group = joined_group(args, group_id.as_deref(), input.files.is_some())?;
-        if group.is_some() && !args.topics.iter().any(|topic| TopicPattern::is_pattern(topic)) {
-            sink.load_formats(args.topics.iter().map(String::as_str))?;
-        }
-        // The audit opens a directory for writing, so usage errors must come first.
-        if args.audit.audit.is_some() {
-            let ends = match group {
-                Some(_) => subscription(&args.topics, config.group.excludes_internal).map(|_| args.exit)?,
-                None => read_options(args, config.client.clock.now_ms(), &mut Output::discard())?.ends,
-            };
-            if ends {
-                args.connection.timeout.limit_reaching(&config.client);
-            }
-        }
-        let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
-        sink.tally = auditor.as_ref().map(Auditor::tally);
-        if group.is_some() || args.cursor.is_some() {
-            anyhow::ensure!(
-                !was_stdout_closed(),
-                "standard output is closed, so the position would pass records that nobody gets; \
-                 to do that on purpose, redirect it to /dev/null"
-            );
-            sink.decoder.iter_mut().for_each(Decoder::store_positions);
-        }
-        let outcome = match group {
-            Some(group) => {
-                let shows_topic =
-                    args.topics.len() > 1 || args.topics.iter().any(|topic| TopicPattern::is_pattern(topic));
-                set_view(args, shows_topic, &[], sink, output);
-                group::run(args, group, config, sink, output)
-            }
-            None => assigned::run(args, input.directory(output)?, config, sink, output),
-        };
-        // Write the audit counts even if consuming failed.
-        let counted = auditor.map_or(Ok(()), Auditor::close);
-        outcome.and_then(|exit| counted.map(|()| exit))
-    })
-}
-
-/// The group to join. A `group.id` in the client's properties does not apply to flags that choose their own offsets.
-fn joined_group<'a>(
-    args: &Args,
-    group_id: Option<&'a str>,
-    reads_files: bool,
-) -> anyhow::Result<Option<&'a str>> {
-    let is_assigned = reads_files
-        || args.skip_damaged
-        || args.cursor.is_some()
-        || args.times.is_given()
-        || args.search.reverse
-        || args.search.has_context();
-    if is_assigned || group_id.is_none() {
-        return Ok(None);
-    }
-    if let Some(topic) = args.topics.iter().find(|it| it.contains(':') && !TopicPattern::is_pattern(it)) {
-        return Err(usage(format!(
-            "{topic}: a group reads whole topics; '--cursor FILE' resumes single partitions"
-        )));
-    }
-    Ok(group_id)
+    let config = client_config(&args, output)?;
+    let request = Request::check(&args, &input, &config, output)?;
+    let mut sink = sink(&args, &request, &config, output)?;
+    // The audit opens a directory for writing, so it comes after all usage errors.
+    let auditor = start_audit(&args, &request, &config)?;
+    sink.tally = auditor.as_ref().map(Auditor::tally);
+    let outcome = match &request.reading {
+        Reading::Group(joined) => group::run(&request, joined, config, &mut sink, output),
+        Reading::Assigned(offsets) => assigned::run(&request, offsets, input, config, &mut sink, output),
+    };
+    // Write the audit counts even if consuming failed.
+    let counted = auditor.map_or(Ok(()), Auditor::close);
+    sink.finish(outcome.and_then(|exit| counted.map(|()| exit)), output)
 }
 
 /// Moves the position of `-o 0@3000` to the topics, and refuses a position beside another start.
@@ -309,44 +251,52 @@ fn take_position(args: &mut Args) -> anyhow::Result<()> {
     }
 }
 
-struct ReadOptions {
-    requested: Requested,
-    range: Range,
-    /// The timestamps that are selected.
-    window: Option<Filter>,
-    is_since_time: bool,
-    ends: bool,
-    tail: Option<usize>,
+fn client_config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
+    let mut config = setup(args, output).client_config(output)?;
+    config.consumer.skips_corrupt = args.skip_damaged;
+    Ok(config)
 }
 
-fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result<ReadOptions> {
-    let (requested, offset) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
-    let times = args.times.parse(output)?;
-    let range = match offset.as_ref().map_or(&*args.offset, std::slice::from_ref) {
-        [] => Range::beginning_at(times.start()),
-        [format] if format == "json" => return Err(usage("'-o' is the offset here; '--json' prints JSON")),
-        given => Range::parse_all(given, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?,
+/// Compiles the format and the filters, finds the schemas, and opens the cursor.
+fn sink(
+    args: &Args,
+    request: &Request<'_>,
+    config: &ClientConfig,
+    output: &mut Output,
+) -> anyhow::Result<Sink> {
+    let setup = setup(args, output);
+    let mut sink = args.search.sink(&setup, output.is_terminal())?;
+    sink.is_unbuffered = args.unbuffered;
+    sink.reading.shows_control = args.control_records;
+    setup.add_decoder(&mut sink, config, output)?;
+    if args.decode {
+        sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &topic_names(args))?);
+    }
+    if request.stores_position()
+        && let Some(decoder) = &mut sink.decoder
+    {
+        decoder.store_positions();
+    }
+    match &request.reading {
+        Reading::Group(_) if args.topics.iter().any(|topic| TopicPattern::is_pattern(topic)) => {}
+        Reading::Group(_) => sink.load_formats(args.topics.iter().map(String::as_str))?,
+        Reading::Assigned(offsets) => {
+            sink.renderer.selection.filters.extend(offsets.window.clone());
+            sink.cursor = offsets.cursor.map(CursorFile::open).transpose()?;
+        }
+    }
+    Ok(sink)
+}
+
+fn start_audit(args: &Args, request: &Request<'_>, config: &ClientConfig) -> anyhow::Result<Option<Auditor>> {
+    if args.audit.audit.is_some() && request.ends {
+        args.connection.timeout.limit_reaching(&config.client);
+    }
+    let group = match &request.reading {
+        Reading::Group(joined) => Some(joined.id.as_str()),
+        Reading::Assigned(_) => None,
     };
-    if !args.offset.is_empty() && range.time().is_some_and(|start_ms| start_ms > now_ms) {
-        output.warn("'--offset' starts in the future; 'yesterday 23:30' selects a time of the day before");
-    }
-    if args.cursor.is_some() && range.end.is_some() {
-        return Err(usage(
-            "with '--cursor', '--offset' can only say where to start; '-e' and '-c N' end a run",
-        ));
-    }
-    let ends = args.exit || args.search.reverse || range.end.is_some() || times.until_ms.is_some();
-    // A cursor would move past the records that a filter drops.
-    let window =
-        range.window().map(Filter::Timestamp).or_else(|| times.filter()).filter(|_| args.cursor.is_none());
-    Ok(ReadOptions {
-        requested,
-        range,
-        window,
-        is_since_time: times.since_ms.is_some(),
-        ends,
-        tail: args.tail,
-    })
+    Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)
 }
 
 /// The arguments without their partitions.
@@ -360,18 +310,8 @@ fn last(text: &str) -> Result<usize, String> {
     count.parse().map_err(|_| "expected a number of records".to_owned())
 }
 
-fn has_view(args: &Args, is_terminal: bool) -> bool {
-    args.search.has_view(&args.format, is_terminal && args.search.color.is_some())
-}
-
-fn set_view(args: &Args, shows_topic: bool, spans: &[Span], sink: &mut Sink, output: &Output) {
-    let has_prefix = shows_topic && args.search.color.is_some() && sink.renderer.shows_results();
-    if has_prefix || has_view(args, output.is_terminal()) {
-        sink.renderer.set_view(args.search.view(shows_topic, spans, output));
-    }
-}
-
-fn setup(args: &Args, is_terminal: bool) -> Setup<'_> {
+fn setup<'a>(args: &'a Args, output: &Output) -> Setup<'a> {
+    let shows_positions = output.is_terminal() && args.search.color.is_some();
     Setup {
         format: &args.format,
         filters: &args.filters,
@@ -380,16 +320,9 @@ fn setup(args: &Args, is_terminal: bool) -> Setup<'_> {
         connection: &args.connection,
         count: args.count,
         is_uncommitted: args.uncommitted,
-        is_for_people: has_view(args, is_terminal),
+        is_for_people: args.search.has_view(&args.format, shows_positions),
         reads_json: false,
     }
-}
-
-fn sink(args: &Args, is_terminal: bool) -> anyhow::Result<Sink> {
-    let mut sink = args.search.sink(&setup(args, is_terminal), is_terminal)?;
-    sink.is_unbuffered = args.unbuffered;
-    sink.reading.shows_control = args.control_records;
-    Ok(sink)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -411,19 +344,29 @@ mod tests {
         args: Args,
     }
 
-    fn parse(line: &[&str]) -> anyhow::Result<(ReadOptions, Sink)> {
-        let args = Command::try_parse_from(std::iter::once("consume").chain(line.iter().copied()))?.args;
-        Ok((read_options(&args, 0, &mut Output::discard())?, sink(&args, false)?))
+    fn parse(line: &[&str]) -> anyhow::Result<Args> {
+        let words = ["consume", "-b", "unix:unused", "--no-schemas"].iter().chain(line);
+        Ok(Command::try_parse_from(words)?.args)
+    }
+
+    fn check(args: &Args) -> anyhow::Result<(Request<'_>, Sink)> {
+        let output = &mut Output::discard();
+        let config = client_config(args, output)?;
+        let request = Request::check(args, &files::Input::default(), &config, output)?;
+        let sink = sink(args, &request, &config, output)?;
+        Ok((request, sink))
     }
 
     #[test]
-    fn flags_set_the_read_options() {
-        let (read_options, sink) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
-        let ranges: Vec<_> = read_options.requested.named.into_values().flatten().collect();
-        assert_eq!((ranges, read_options.ends), (vec![vec![(0, 0), (2, 4)]; 2], true));
+    fn flags_set_the_request() {
+        let args = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
+        let (request, sink) = check(&args).unwrap();
+        let Reading::Assigned(offsets) = request.reading else { panic!("it joins a group") };
+        let ranges: Vec<_> = offsets.requested.named.into_values().flatten().collect();
+        assert_eq!((ranges, request.ends), (vec![vec![(0, 0), (2, 4)]; 2], true));
         assert_eq!(sink.remaining(), 3);
-        assert!(parse(&["a", "-o", "1:5"]).unwrap().0.ends);
-        assert!(!parse(&["a"]).unwrap().0.ends);
+        assert!(check(&parse(&["a", "-o", "1:5"]).unwrap()).unwrap().0.ends);
+        assert!(!check(&parse(&["a"]).unwrap()).unwrap().0.ends);
     }
 
     #[test]
@@ -440,7 +383,7 @@ mod tests {
             &["a", "--tail", "5", "-o", "1"],
             &["a", "--idle", "soon"],
         ] {
-            assert!(parse(wrong).is_err(), "{wrong:?}");
+            assert!(parse(wrong).and_then(|args| check(&args).map(drop)).is_err(), "{wrong:?}");
         }
     }
 }

@@ -154,7 +154,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 if reader.is_done() {
                     break;
                 }
-                match get(args, &search, &topic, setup.is_for_people, reader)? {
+                match get(args, &search, &topic, reader)? {
                     Some(absence) => absences.push(absence),
                     None => absences.clear(),
                 }
@@ -177,7 +177,6 @@ fn get(
     args: &Args,
     search: &Search,
     topic: &TopicName,
-    is_for_people: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Option<String>> {
     let sought = reader.sink.seek_key_in(topic.as_str());
@@ -188,8 +187,7 @@ fn get(
     let (partitions, hint) = partitions(search, topic, reader)?;
     let spans = reader.stable_spans(partitions, &Range::default())?;
     let shows_topic = search.topics.named().is_none();
-    let has_prefix = shows_topic && reader.sink.renderer.shows_results();
-    if (is_for_people || has_prefix) && (args.all || args.table) {
+    if (args.all || args.table) && reader.sink.wants_view(shows_topic) {
         let ends = spans.iter().map(|span| (&span.partition, span.latest));
         reader.sink.renderer.set_view(View::new(ends, shows_topic, ColorChoice::Auto));
     }

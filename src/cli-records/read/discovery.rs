@@ -26,6 +26,7 @@ const CREATION_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) type Ranges = Vec<(i32, i32)>;
 
 /// The partitions that a command line selects, whether or not they exist.
+#[derive(Clone)]
 pub(crate) struct Requested {
     /// A topic can be named several times.
     pub(crate) named: BTreeMap<TopicName, Vec<Ranges>>,

@@ -1,7 +1,5 @@
 //! The flags that select and format records, which the reading commands share, and the sink that they set up.
 
-use std::io::Write as _;
-
 use clap::ArgGroup;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::csv::parse_separator;
@@ -10,7 +8,7 @@ use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::lines::LineFlags;
-use klamm_cli_base::output::{Output, WhenClosed, warn_directly};
+use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::render::{
     Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle, View,
 };
@@ -297,7 +295,7 @@ impl Setup<'_> {
         )?;
         renderer.lines = lines;
         let mut sink = Sink::new(renderer, self.count.unwrap_or(u64::MAX));
-        sink.is_lenient = self.is_for_people;
+        sink.is_for_people = self.is_for_people;
         sink.files = self.format.decoding.load_files()?;
         Ok(sink)
     }
@@ -316,37 +314,46 @@ impl Setup<'_> {
         !self.filters.conditions.is_empty() || self.reads_json || self.format.reads_json()
     }
 
-    /// Gives `sink` its decoder, runs `work`, and adds the records that were skipped to its messages and exit code.
+    /// Gives `sink` its decoder, runs `work`, and [finishes](Sink::finish).
     pub(crate) fn run(
         &self,
         mut sink: Sink,
         output: &mut Output,
         work: impl FnOnce(ClientConfig, &mut Sink, &mut Output) -> anyhow::Result<Exit>,
     ) -> anyhow::Result<Exit> {
+        let config = self.client_config(output)?;
+        self.add_decoder(&mut sink, &config, output)?;
+        let outcome = work(config, &mut sink, output);
+        sink.finish(outcome, output)
+    }
+
+    pub(crate) fn client_config(&self, output: &mut Output) -> anyhow::Result<ClientConfig> {
+        let mut config = self.connection.client_config(output)?;
+        if self.is_uncommitted {
+            config.consumer.isolation = IsolationLevel::ReadUncommitted;
+        }
+        Ok(config)
+    }
+
+    /// Finds the schemas and formats that the output and the queries of `sink` need. It may ask the brokers for their registry.
+    pub(crate) fn add_decoder(
+        &self,
+        sink: &mut Sink,
+        config: &ClientConfig,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
         let mut queries = sink.renderer.queries();
         if self.is_for_people {
             queries.add_printed_record();
         }
         // A usage error comes before any connection.
         sink.files.check(&queries)?;
-        let formats = self.formats(&sink, &queries)?;
-        sink.stored_search = self.stored_search(&sink, &queries);
-        let mut config = self.connection.client_config(output)?;
-        if self.is_uncommitted {
-            config.consumer.isolation = IsolationLevel::ReadUncommitted;
-        }
-        // The printing thread fetches schemas between records, on this runtime.
-        let registry_runtime = Runtime::new(1)?;
+        let formats = self.formats(sink, &queries)?;
+        sink.stored_search = self.stored_search(sink, &queries);
         let files = std::mem::take(&mut sink.files);
-        sink.decoder = self.decoder(files, formats, queries, &config, &registry_runtime, output)?;
-        let outcome = work(config, &mut sink, output);
-        output.when_closed(WhenClosed::Continue);
-        let released = sink.renderer.release_output(output);
-        sink.report(output);
-        let exit = outcome?;
-        released?;
-        output.write_all(&sink.renderer.remaining_output())?;
-        Ok(if exit == Exit::Done { Exit::failed_if(sink.skipped > 0) } else { exit })
+        let runtime = sink.registry_runtime.insert(Runtime::new(1)?);
+        sink.decoder = self.decoder(files, formats, queries, config, runtime, output)?;
+        Ok(())
     }
 
     fn printed_by(&self) -> PrintedBy {

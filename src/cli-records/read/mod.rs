@@ -20,6 +20,7 @@
 
 pub(crate) mod backward;
 mod buffer;
+mod certainty;
 mod context;
 mod continuity;
 pub(crate) mod cursor_file;

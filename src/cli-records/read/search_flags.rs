@@ -68,6 +68,10 @@ impl SearchFlags {
         self.context.or(self.before_context).or(self.after_context).is_some()
     }
 
+    pub(crate) fn asks_for_view(&self) -> bool {
+        self.color.is_some() || self.cut || self.indent
+    }
+
     /// Whether records get the format for terminals, which `is_usual` without any of these flags.
     pub(crate) fn has_view(&self, format: &FormatFlags, is_usual: bool) -> bool {
         format.is_default()

@@ -1,14 +1,16 @@
 //! Where the records of `consume`, `tail` and `get` end: decodes, selects and formats them, counts them, and writes
 //! them to stdout in large chunks.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::output::FormatError;
-use klamm_cli_base::output::{Output, message_time};
-use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Selection, Skipped};
+use klamm_cli_base::output::{Output, WhenClosed, message_time};
+use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Selection};
+use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable};
 use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_query::QueryError;
@@ -35,6 +37,8 @@ const NAMING_PERIOD: Duration = Duration::from_secs(60);
 pub(crate) struct Sink {
     pub(crate) renderer: Renderer,
     pub(crate) decoder: Option<Decoder>,
+    /// The decoder fetches schemas on it, between records.
+    pub(super) registry_runtime: Option<Runtime>,
     /// Until the decoder takes them.
     pub(super) files: SchemaFiles,
     /// What the selected key is compared with if a record's key has a schema.
@@ -43,8 +47,8 @@ pub(crate) struct Sink {
     pub(super) key_text: Option<Vec<u8>>,
     /// Whether a condition reads the key, for [`Self::test`].
     pub(crate) has_key_condition: bool,
-    /// Whether a record that cannot be decoded by its ID is taken as it is, with a warning.
-    pub(super) is_lenient: bool,
+    /// Whether a person reads the output. A record that cannot be decoded by its ID is then taken as it is, with a warning.
+    pub(super) is_for_people: bool,
     decoding_warnings: MessageLimit,
     pub(crate) reading: ReadState,
     /// That of `reading`, while a topic is read to which it does not apply.
@@ -84,11 +88,12 @@ impl Sink {
         Self {
             renderer,
             decoder: None,
+            registry_runtime: None,
             files: SchemaFiles::default(),
             key_json: Vec::new(),
             key_text: None,
             has_key_condition: false,
-            is_lenient: false,
+            is_for_people: false,
             decoding_warnings: MessageLimit::default(),
             reading: ReadState::default(),
             resting_prefilter: None,
@@ -118,6 +123,12 @@ impl Sink {
     /// Prints at most `count` records, besides their context.
     pub(super) fn limit(&mut self, count: usize) {
         self.count_max = self.count_max.min(count as u64);
+    }
+
+    /// Whether a command that shows times and positions does so in this format. The results of `--jq` get them only to tell
+    /// several topics apart.
+    pub(crate) fn wants_view(&self, shows_topic: bool) -> bool {
+        self.is_for_people || (shows_topic && self.renderer.shows_results())
     }
 
     /// Whether records with a schema ID would be decoded.
@@ -151,10 +162,20 @@ impl Sink {
         self.report_unnamed(message_time(), output);
     }
 
-    /// Reports what was left out and has not been reported yet.
-    pub(super) fn report(&mut self, output: &mut Output) {
+    /// Prints what has waited for the end, and adds the records that were left out to the messages and to the `outcome` of reading.
+    pub(crate) fn finish(
+        &mut self,
+        outcome: anyhow::Result<Exit>,
+        output: &mut Output,
+    ) -> anyhow::Result<Exit> {
+        output.when_closed(WhenClosed::Continue);
+        let released = self.renderer.release_output(output);
         self.renderer.report(output);
         self.report_unnamed(Duration::MAX, output);
+        let exit = outcome?;
+        released?;
+        output.write_all(&self.renderer.remaining_output())?;
+        Ok(if exit == Exit::Done { Exit::failed_if(self.skipped > 0) } else { exit })
     }
 
     fn report_unnamed(&mut self, now: Duration, output: &mut Output) {
@@ -443,62 +464,6 @@ impl Sink {
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
     }
 
-    /// Whether the record is selected. `None` if a part that decides it cannot be decoded, if a condition cannot read it, or if it
-    /// is not selected but was decoded only in part or has a match in its stored bytes. The cause is not reported, since it may
-    /// quote the record.
-    pub(crate) fn test(&mut self, record: LogRecord<'_>) -> anyhow::Result<Option<bool>> {
-        let mut decode = |record: LogRecord<'_>| {
-            decode(&mut self.decoder, record)
-                .map_err(|error| error.in_partition(record.topic, record.partition))
-        };
-        let selection = &mut self.renderer.selection;
-        if selection.rejects_metadata(record) {
-            return Ok(Some(false));
-        }
-        let only_key = LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record };
-        if selection.key.as_deref().is_some_and(|key| record.record.key != Some(key)) {
-            match decode(only_key)? {
-                Ok(decoded) if decoded.has_key(&self.key_json) => {}
-                Ok(decoded) if !decoded.is_incomplete && !decoded.has_misfit_key => return Ok(Some(false)),
-                _ => return Ok(None),
-            }
-        }
-        if selection.searches(Side::Key) {
-            let Ok(decoded) = decode(only_key)? else { return Ok(None) };
-            if decoded.has_misfit_key {
-                return Ok(None);
-            }
-            if !decoded.is_incomplete
-                && selection.rejects_key(record, &decoded)
-                && selection.rejects_key(record, Decoded::NONE)
-            {
-                return Ok(Some(false));
-            }
-        }
-        if !selection.tests_content() {
-            return Ok(Some(true));
-        }
-        let Ok(decoded) = decode(record)? else { return Ok(None) };
-        if decoded.has_misfit_key && self.has_key_condition {
-            return Ok(None);
-        }
-        let outcome = selection.has_content(record, &decoded);
-        let has_stored_match = outcome == Ok(false)
-            && Side::BOTH.into_iter().any(|side| decoded.has(side))
-            && selection.has_stored_content(record, &decoded) == Ok(true);
-        let is_read = std::mem::take(&mut selection.conditions.skipped) == Skipped::default();
-        match outcome {
-            Err(error) if !error.is_of_record() => Err(error.into()),
-            Ok(false) if decoded.is_incomplete || has_stored_match => Ok(None),
-            outcome => Ok(outcome.ok().filter(|_| is_read)),
-        }
-    }
-
-    /// As far as it can be decoded.
-    pub(crate) fn decoded(&mut self, record: LogRecord<'_>) -> Decoded {
-        self.decoder.as_mut().map(|decoder| decoder.decode_what_fits(record)).unwrap_or_default()
-    }
-
     #[inline]
     fn has_offset(&self, LogRecord { partition, record, .. }: LogRecord<'_>) -> bool {
         let Some(offsets) = &self.renderer.selection.offsets else { return true };
@@ -563,7 +528,9 @@ impl Sink {
         let Some(decoder) = &mut self.decoder else { return Ok(Some(Decoded::default())) };
         let why = match decoder.decode(record) {
             Ok(decoded) => return Ok(Some(decoded)),
-            Err(error) if self.is_lenient && matches!(error.cause, Cause::Record | Cause::Registry) => error,
+            Err(error) if self.is_for_people && matches!(error.cause, Cause::Record | Cause::Registry) => {
+                error
+            }
             Err(error) => {
                 let error = only_of_record(error, record)?;
                 return self.report_skipped(record, &error.to_string(), writer).map(|()| None);
@@ -646,7 +613,7 @@ fn is_rejected_early(decoder: &mut Option<Decoder>, selection: &Selection, recor
 }
 
 /// Decodes a record with its schemas, if there is a decoder. The inner error concerns only this record.
-fn decode(
+pub(super) fn decode(
     decoder: &mut Option<Decoder>,
     record: LogRecord<'_>,
 ) -> Result<Result<Decoded, Undecodable>, PrintError> {

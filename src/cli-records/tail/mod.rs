@@ -182,7 +182,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             args.connection.timeout.limit_reading(&mut config.client);
         }
         Reader::run(&args.connection, None, config, sink, output, |reader| {
-            tail(args, requested, &history, setup.is_for_people, reader)
+            tail(args, requested, &history, reader)
         })
     })
 }
@@ -208,13 +208,7 @@ fn history(args: &Args, times: Times, offset: Option<&str>) -> anyhow::Result<Hi
     Ok(History { start, last, ends: args.exit || args.search.reverse || times.until_ms.is_some() })
 }
 
-fn tail(
-    args: &Args,
-    requested: Requested,
-    history: &History,
-    is_for_people: bool,
-    reader: &mut Reader<'_>,
-) -> anyhow::Result<()> {
+fn tail(args: &Args, requested: Requested, history: &History, reader: &mut Reader<'_>) -> anyhow::Result<()> {
     if !history.ends {
         reader.output.findings().note_following();
     }
@@ -224,7 +218,7 @@ fn tail(
         spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
     }
     let shows_topic = requested.may_have_several_topics();
-    if is_for_people || (shows_topic && reader.sink.renderer.shows_results()) {
+    if reader.sink.wants_view(shows_topic) {
         let mut view = args.search.view(shows_topic, &spans, reader.output);
         if reader.output.is_terminal() && !args.format.decoding.no_schemas {
             view.binary_advice = BinaryAdvice::Waiting;

@@ -26,8 +26,9 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, TopicName, TopicPartition, random};
 use positions::Positions;
 
-use super::{Args, CommitWhen};
-use crate::member::{GroupSession, expiry, membership_failure, next_event, offsets, subscription};
+use super::CommitWhen;
+use super::request::{Joined, Request};
+use crate::member::{GroupSession, expiry, membership_failure, next_event, offsets};
 use crate::read::PrintError;
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
@@ -44,24 +45,24 @@ const INITIALIZE_BACKOFF: Duration = Duration::from_secs(1);
 const GROUP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(
-    args: &Args,
-    group: &str,
+    request: &Request<'_>,
+    joined: &Joined,
     mut config: ClientConfig,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let subscription = subscription(&args.topics, config.group.excludes_internal)?;
+    request.set_view(&[], sink, output);
     let runtime = Runtime::new(2)?;
     let _inside = runtime.enter();
     let session = runtime.block_on(GroupSession::open(
-        &args.connection,
+        request.connection,
         &mut config,
-        group,
-        &subscription,
-        args.exit,
+        &joined.id,
+        &joined.subscription,
+        request.ends,
         output,
     ))?;
-    let outcome = run_member(args, &runtime, &session, subscription, config, sink, output);
+    let outcome = run_member(request, joined, &runtime, &session, config, sink, output);
     let closed = runtime.block_on(session.close(outcome.is_err()));
     runtime.shutdown_timeout(Duration::ZERO);
     closed.and(outcome)
@@ -69,16 +70,15 @@ pub(super) fn run(
 
 /// Joins the group, consumes, and leaves.
 fn run_member(
-    args: &Args,
+    request: &Request<'_>,
+    joined: &Joined,
     runtime: &Runtime,
     session: &GroupSession,
-    subscription: Subscription,
     mut config: ClientConfig,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let commit =
-        args.commit.unwrap_or(if config.group.commits { CommitWhen::After } else { CommitWhen::Never });
+    let (subscription, commit) = (joined.subscription.clone(), joined.commit);
     config.group.commits = commit != CommitWhen::Never;
     runtime.block_on(session.check_topics(&subscription))?;
     let interrupt = Interrupt::listen(runtime, true);
@@ -103,8 +103,8 @@ fn run_member(
         subscription,
         config,
         commit,
-        ends: args.exit,
-        idle: args.idle,
+        ends: request.ends,
+        idle: request.idle,
         idle_since: clock.elapsed(),
         positions: Positions::default(),
         initializing: Vec::new(),
@@ -128,7 +128,7 @@ fn run_member(
     }
     let outcome = if sink.is_done() { Ok(()) } else { member.read(sink) };
     let exit = member.finish(outcome)?;
-    Ok(if interrupt.has_cut_short(args.exit) { Exit::Interrupted } else { exit })
+    Ok(if interrupt.has_cut_short(request.ends) { Exit::Interrupted } else { exit })
 }
 
 enum Next {
