@@ -262,7 +262,7 @@ pub(super) fn entries(directory: &Path) -> anyhow::Result<BTreeSet<PathBuf>> {
 }
 
 /// The file of which `path` is a rotated one, or else `path`.
-fn root_of(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> PathBuf {
+pub(super) fn root_of(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> PathBuf {
     let originals =
         path.file_name().and_then(|name| name.to_str()).map(rotation::originals).unwrap_or_default();
     let original = originals.into_iter().map(|name| path.with_file_name(name)).find(|path| is_known(path));

@@ -497,9 +497,8 @@ impl<'a> Looking<'a> {
         let mut renamed = Vec::new();
         for FamilyLook { root, family, entries, .. } in &self.look.families {
             let oldest_ns = family.positions.values().map(|position| position.stamp.modified_ns).min();
-            // Version 0.2.0 has stored only the arguments.
-            let named = family.patterns.iter().filter(|it| !it.contains(['*', '?', '['])).map(Path::new);
-            for link in family.links.iter().map(PathBuf::as_path).chain(named) {
+            // The file itself may have been replaced by a link since.
+            for link in family.links.iter().chain([root]) {
                 targets
                     .entry(link)
                     .or_default()

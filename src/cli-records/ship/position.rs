@@ -18,8 +18,6 @@ use crate::write::parser::Layout;
 /// How much of a file's start, and of what precedes its position, identifies it.
 pub(super) const WINDOW_BYTES: usize = 1 << 10;
 const SECOND_NS: i64 = 1_000_000_000;
-/// The length of a preallocated file is usually a multiple of this.
-const SECTOR_BYTES: u64 = 512;
 /// Ends the name of a deleted file whose first position has gone to a copy.
 const DELETED: &str = " (deleted)";
 
@@ -167,15 +165,6 @@ fn is_false(flag: &bool) -> bool {
 }
 
 impl Position {
-    /// Version 0.2.0 took every file for a rotated one that had such a name, and counted zeros at its end as content.
-    pub(super) fn upgrade(&mut self) {
-        self.was_current = true;
-        if self.is_read && self.unsent_bytes() > 0 && self.known_bytes.is_multiple_of(SECTOR_BYTES) {
-            self.known_bytes = self.sent_bytes;
-            self.is_read = false;
-        }
-    }
-
     /// A second position in its deleted file, at the end of what that has in `common` with the copy that has taken this one.
     pub(super) fn beside_copy(&self, common: Option<&Self>) -> Self {
         let Self { sent_bytes, fingerprint, .. } = *common.unwrap_or(self);

@@ -5,10 +5,12 @@
 //! | Field | The record |
 //! |---|---|
 //! | `file` | Has what is known of that FILE, with the position in the file that has its name |
-//! | `rotated` | Has the position in one of its other files. Version 0.2.0 kept those in the `file` record |
+//! | `rotated` | Has the position in one of its other files |
 //! | `pattern` | Says that this argument has had its first run |
 //! | `shipper` | Is written before that transactional id is first used, so that its absence shows a loss |
 //! | `written` | Says up to which offsets the positions cover the lines of that transactional id |
+//!
+//! [`parse`] brings the records of version 0.2.0 into this form, except that their `file` record keeps all positions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,7 +21,12 @@ use klamm_client::shipping::Evidence;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use serde::{Deserialize, Serialize};
 
+use super::listing::root_of;
 use super::position::{Family, Position, evidence_of_no_records, is_current};
+use super::wildcards::has_wildcards;
+
+/// The length of a preallocated file is usually a multiple of this.
+const SECTOR_BYTES: u64 = 512;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Key {
@@ -82,6 +89,26 @@ struct FamilyValue {
     files: Vec<Position>,
 }
 
+impl FamilyValue {
+    /// Changes only a `file` record of version 0.2.0. In a later one, the file has been seen as the current one.
+    fn upgrade(&mut self, root: &Path) {
+        for position in self.files.iter_mut().filter(|position| !position.was_current) {
+            // It took every file for a rotated one that had such a name, and counted zeros at its end as content.
+            position.was_current = true;
+            if position.is_read
+                && position.unsent_bytes() > 0
+                && position.known_bytes.is_multiple_of(SECTOR_BYTES)
+            {
+                position.known_bytes = position.sent_bytes;
+                position.is_read = false;
+            }
+            // It stored no links. An argument that names no file of this log was one.
+            let named = self.patterns.iter().filter(|pattern| !has_wildcards(pattern)).map(PathBuf::from);
+            self.links.extend(named.filter(|path| root_of(path, &|known| known == root) != root));
+        }
+    }
+}
+
 /// Committed lines of this producer from these offsets on are missing in the positions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Written {
@@ -102,11 +129,7 @@ impl Value {
         family.patterns.extend(patterns.iter().cloned());
         family.links.extend(links.iter().cloned());
         for position in files {
-            let mut position = Position { evidence: self.evidence.clone(), ..position.clone() };
-            // Only a `file` record has patterns, and its file is the current one unless 0.2.0 has written it.
-            if !patterns.is_empty() && !position.was_current {
-                position.upgrade();
-            }
+            let position = Position { evidence: self.evidence.clone(), ..position.clone() };
             // After a step back in their history, two records can have the same position.
             if family.positions.get(&position.id).is_none_or(|it| it.sent_bytes <= position.sent_bytes) {
                 family.positions.insert(position.id, position);
@@ -144,9 +167,12 @@ pub(super) fn parse<'a>(
     let mut parsed = Vec::new();
     for (text, value) in records {
         let Ok(key) = serde_json::from_slice::<Key>(text) else { continue };
-        let value = value.map(serde_json::from_slice).transpose();
         let name = || format!("{POSITIONS_TOPIC}-0: the value of {}", String::from_utf8_lossy(text));
-        parsed.push((key, value.with_context(name)?));
+        let mut value: Option<Value> = value.map(serde_json::from_slice).transpose().with_context(name)?;
+        if let (Subject::File(root), Some(Value { family: Some(family), .. })) = (&key.subject, &mut value) {
+            family.upgrade(root);
+        }
+        parsed.push((key, value));
     }
     Ok(parsed)
 }
