@@ -86,9 +86,10 @@ pub use options::waits::WaitReports;
 pub use partitioner::{Partitioner, murmur2};
 pub use produce_batch::ProducedBatch;
 pub use producer::{
-    AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, DuplicateCause, InvalidRecords,
-    InvalidTimestamp, NewRecord, Producer, ProducerNotice, Tags, TopicHandle, TransactionError, WaitCause,
-    WaitPolicy, init_producer_id, is_about_missing_key, is_about_timestamp, producer_expiration,
+    AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, DuplicateCause, InputState,
+    InvalidRecords, InvalidTimestamp, NewRecord, Producer, ProducerNotice, Tags, TopicHandle,
+    TransactionError, WaitCause, WaitPolicy, init_producer_id, is_about_missing_key, is_about_timestamp,
+    producer_expiration,
 };
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};

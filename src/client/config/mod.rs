@@ -55,7 +55,7 @@ pub(crate) const LINGER: Duration = Duration::from_millis(5);
 /// The default `max.request.size`.
 const REQUEST_BYTES: usize = 1 << 20;
 /// With that default. Azure Event Hubs closes the connection at a request above 1,046,528 bytes.
-const COMBINED_BYTES: usize = 1_000_000;
+pub(crate) const COMBINED_BYTES: usize = 1_000_000;
 
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
@@ -66,7 +66,7 @@ pub struct ProducerOptions {
     pub batch_bytes: Option<usize>,
     /// `batch.num.messages`: the maximum number of records in a batch.
     pub batch_records_max: usize,
-    /// `linger.ms`: how long an incomplete batch waits for more records. The default is 5 ms.
+    /// `linger.ms`: how long an incomplete batch waits for more records. The default is 5 ms of waiting for input.
     pub linger: Option<Duration>,
     /// `max.in.flight.requests.per.connection`.
     pub in_flight_max: usize,

@@ -1,6 +1,6 @@
 //! Accounting for `buffer.memory`.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -11,6 +11,8 @@ const THROTTLED_BYTES_MAX: usize = 1 << 20;
 /// The window at first, which takes two seconds at 1 Mbit/s, and its minimum.
 const WINDOW_BYTES_FIRST: usize = 256 << 10;
 const WINDOW_BYTES_MIN: usize = 32 << 10;
+/// This fraction of a full buffer keeps the brokers busy. The rest is left to batches that still grow.
+const UNDER_WAY_DIVISOR: usize = 4;
 
 /// Counts the bytes of batches that have not completed.
 #[derive(Debug)]
@@ -21,6 +23,7 @@ pub(super) struct Budget {
     /// `max`, or less with restrictions.
     limit: AtomicUsize,
     freed: Notify,
+    has_been_too_large: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -44,6 +47,7 @@ impl Budget {
             restrictions: Mutex::default(),
             limit: AtomicUsize::new(max),
             freed: Notify::new(),
+            has_been_too_large: AtomicBool::new(false),
         }
     }
 
@@ -95,13 +99,34 @@ impl Budget {
     /// Whether there is capacity left, given `open` bytes that are not counted yet.
     #[inline]
     pub(super) fn has_capacity(&self, open: usize) -> bool {
-        self.used.load(Ordering::Relaxed).saturating_add(open) < self.limit.load(Ordering::Relaxed)
+        self.used().saturating_add(open) < self.limit()
     }
 
-    /// Waits until there is capacity.
-    pub(super) async fn wait_for_capacity(&self) {
-        while !self.has_capacity(0) {
-            self.freed.notified().await;
-        }
+    pub(super) fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    /// How much is to be sealed while there is no capacity. A window is measured by sealed batches, so they may fill it.
+    pub(super) fn wanted_under_way(&self) -> usize {
+        let limit = self.limit();
+        if limit < self.max { limit } else { limit / UNDER_WAY_DIVISOR }
+    }
+
+    pub(super) fn note_too_large(&self) {
+        self.has_been_too_large.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a broker has rejected a batch for its size.
+    pub(super) fn has_been_too_large(&self) -> bool {
+        self.has_been_too_large.load(Ordering::Relaxed)
+    }
+
+    fn limit(&self) -> usize {
+        self.limit.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once bytes have been released or the limit was set, also if that happened since it last did.
+    pub(super) async fn changed(&self) {
+        self.freed.notified().await;
     }
 }

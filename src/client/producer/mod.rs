@@ -4,15 +4,17 @@
 //! [`Producer`] is owned by one thread; appending never blocks and takes no lock per record. Batches go to the sender
 //! task, and their outcomes come back as [`Delivery`]s. The caller applies backpressure with [`Producer::has_capacity`] and
 //! [`Producer::wait_for_capacity`]. There is no linger timer: the caller calls [`Producer::send_lingering`] or
-//! [`Producer::send_open`].
+//! [`Producer::send_open`], and says with [`Producer::set_input`] when it has no records at hand.
 
 mod budget;
 mod compression;
 mod delivery;
 mod error_codes;
+mod linger;
 mod pool;
 mod queue;
 mod revision;
+mod sealing;
 mod sender;
 #[cfg(test)]
 mod tests;
@@ -29,8 +31,10 @@ pub use delivery::{
 };
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
 use klamm_types::{BrokerId, random, task};
+pub use linger::InputState;
+use linger::{Age, Linger};
 use pool::Pool;
-use queue::{Batch, Content, Rules};
+use queue::Rules;
 pub use revision::{InvalidRecords, InvalidTimestamp, is_about_missing_key, is_about_timestamp};
 use sender::{Event, FlushResult, Sender};
 pub use sender::{WaitPolicy, init_producer_id, producer_expiration};
@@ -40,7 +44,7 @@ pub use transactions::TransactionError;
 use transactions::Transactions;
 
 use crate::cluster::Cluster;
-use crate::config::{Acks, BATCH_BYTES, ConfigError, LINGER, ProducerOptions};
+use crate::config::{Acks, ConfigError, ProducerOptions};
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 use crate::partitioner::PartitionChooser;
@@ -59,8 +63,10 @@ pub struct Producer {
     open_bytes: usize,
     /// The number of records passed to the sender, used to generate batch ids.
     records: u64,
+    sealed_bytes: u64,
     /// The maximum size of a single-record batch.
     record_bytes_max: usize,
+    linger: Linger,
     /// See [`Producer::set_send_interval`].
     send_interval: Duration,
     /// See [`Producer::set_generated_time`].
@@ -89,8 +95,7 @@ struct OpenBatch {
     builder: Box<BatchBuilder>,
     tags: Tags,
     generated_ms: Vec<i64>,
-    /// When it is to be sent, even if it is not full.
-    due_at: Duration,
+    age: Age,
 }
 
 /// A record to append. Its headers are passed separately.
@@ -160,6 +165,7 @@ impl Producer {
         let producer = Self {
             transactions: Transactions::new(&cluster, &options),
             record_bytes_max: options.request_bytes_max,
+            linger: Linger::new(&options),
             cluster,
             options,
             events: CompressionStage::new(&rules, pool.clone(), events),
@@ -172,6 +178,7 @@ impl Producer {
             send_interval: Duration::ZERO,
             generated_ms: None,
             records: 0,
+            sealed_bytes: 0,
         };
         Ok((producer, delivered))
     }
@@ -332,12 +339,11 @@ impl Producer {
             let is_sticky = record.partition.is_none() && chooser.is_sticky(record.key);
             let sent_at = if is_sticky { *any_sent_at } else { sent_at[partition] };
             let allowed_at = sent_at.map_or(Duration::ZERO, |at| at.saturating_add(self.send_interval));
-            let due_at = self.cluster.clock().elapsed().saturating_add(self.options.linger.unwrap_or(LINGER));
             OpenBatch {
                 builder: self.pool.builder(),
                 tags: Tags::default(),
                 generated_ms: Vec::new(),
-                due_at: due_at.max(allowed_at),
+                age: self.linger.open(allowed_at, self.cluster.clock().elapsed()),
             }
         });
         let before = open.builder.size_estimate();
@@ -350,22 +356,6 @@ impl Producer {
         }
         self.open_bytes += open.builder.size_estimate() - before;
         Ok(())
-    }
-
-    /// Sends all open batches.
-    pub fn send_open(&mut self) {
-        self.send_due_by(Duration::MAX);
-    }
-
-    /// Sends the batches that have waited for `linger.ms` and the send interval.
-    pub fn send_lingering(&mut self) {
-        self.send_due_by(self.cluster.clock().elapsed());
-    }
-
-    /// The time until [`Self::send_lingering`] has a batch to send.
-    pub fn linger_left(&self) -> Option<Duration> {
-        let due_at = self.topics.iter().flat_map(|topic| &topic.open).flatten().map(|open| open.due_at).min();
-        Some(due_at?.saturating_sub(self.cluster.clock().elapsed()))
     }
 
     /// Makes each new batch linger until this long after the partition's last unfilled one was sent.
@@ -384,15 +374,6 @@ impl Producer {
         self.budget.has_capacity(self.open_bytes) && self.events.has_capacity()
     }
 
-    /// Waits for capacity. If `buffer.memory` is exhausted, sends all open batches first.
-    pub async fn wait_for_capacity(&mut self) {
-        if !self.budget.has_capacity(self.open_bytes) {
-            self.send_open();
-            self.budget.wait_for_capacity().await;
-        }
-        self.events.wait_for_capacity().await;
-    }
-
     /// Sends all open batches, and waits until every batch has been reported.
     pub async fn flush(&mut self) {
         self.send_open();
@@ -404,61 +385,6 @@ impl Producer {
         let (done, is_done) = oneshot::channel();
         self.send_event(Event::Flush(done));
         is_done.await.unwrap_or_default()
-    }
-
-    #[inline]
-    fn is_full(&self, topic: TopicHandle, partition: usize, size: usize) -> bool {
-        let Some(open) = &self.topics[topic.0].open[partition] else { return false };
-        let size_max = self.options.batch_bytes.unwrap_or(BATCH_BYTES).min(self.options.combined_bytes_max());
-        open.builder.size_estimate() + size > size_max
-            || open.builder.record_count() as usize >= self.options.batch_records_max
-    }
-
-    fn send_due_by(&mut self, time: Duration) {
-        for topic in 0..self.topics.len() {
-            for partition in 0..self.topics[topic].open.len() {
-                let open = &self.topics[topic].open[partition];
-                if open.as_ref().is_some_and(|open| open.due_at <= time) {
-                    let now = Some(self.cluster.clock().elapsed());
-                    self.topics[topic].sent_at[partition] = now;
-                    self.topics[topic].any_sent_at = now;
-                    self.seal(TopicHandle(topic), partition);
-                    self.catch_up(TopicHandle(topic));
-                    self.topics[topic].batch_is_full();
-                }
-            }
-        }
-    }
-
-    /// Closes a batch and passes it to the sender.
-    fn seal(&mut self, topic: TopicHandle, partition: usize) {
-        let topic = &mut self.topics[topic.0];
-        let Some(open) = topic.open[partition].take() else { return };
-        let queue = topic.queues[partition];
-        let weight = open.builder.size_estimate();
-        let records = open.builder.record_count();
-        let id = self.records;
-        self.records += records as u64;
-        self.open_bytes = self.open_bytes.saturating_sub(weight);
-        self.budget.take(weight);
-        let batch = Batch {
-            id,
-            content: Content::Records(open.builder),
-            tags: open.tags,
-            records,
-            weight,
-            created_at: self.cluster.clock().elapsed(),
-            sequence: None,
-            attempts: 0,
-            maybe_written: false,
-            renumbered: None,
-            other_offsets: 0,
-            disconnects: 0,
-            last_failure: None,
-            rejected_ms: None,
-            generated_ms: open.generated_ms,
-        };
-        self.send_event(Event::Sealed { queue, batch });
     }
 
     fn send_event(&self, event: Event) {

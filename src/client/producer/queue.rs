@@ -63,6 +63,8 @@ pub(super) struct Batch {
     /// The bytes charged to `buffer.memory`.
     pub(super) weight: usize,
     pub(super) created_at: Duration,
+    /// How much of its delivery timeout had passed by then.
+    pub(super) held: Duration,
     pub(super) sequence: Option<i32>,
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
@@ -454,7 +456,7 @@ impl Queue {
 
     pub(super) fn expires_at(&self, timeout: Duration) -> Option<Duration> {
         let front = self.waiting.front().filter(|_| self.in_flight.is_empty())?;
-        Some(front.created_at.max(self.timed_from) + timeout)
+        Some(front.created_at.saturating_sub(front.held).max(self.timed_from) + timeout)
     }
 
     /// Restarts the delivery timeout at `time` for batches that only wait for their turn.
@@ -595,6 +597,7 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         records,
         weight,
         created_at: batch.created_at,
+        held: batch.held,
         sequence,
         attempts: 0,
         maybe_written: batch.maybe_written,

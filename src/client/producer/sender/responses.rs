@@ -223,6 +223,7 @@ impl Sender {
     ) {
         match &outcome {
             Outcome::Written => self.note_progress(queue),
+            Outcome::TooLarge => self.budget.note_too_large(),
             Outcome::Retry { why, .. } => self.outage.last_failure = Some(why.clone()),
             _ => {}
         }
@@ -249,7 +250,7 @@ impl Sender {
                 let leaderless = self.routes[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
                 let last =
                     batch.last_failure.clone().or(leaderless).or_else(|| self.outage.last_failure.clone());
-                let cause = DeliveryCause::TimedOut { after, last };
+                let cause = DeliveryCause::TimedOut { after: after + batch.held, last };
                 DeliveryError { cause, maybe_written }
             }
             cause => DeliveryError { cause, maybe_written },

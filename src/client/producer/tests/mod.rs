@@ -27,6 +27,7 @@ use crate::ClientOptions;
 use crate::fake::{Fake, MockRequest, MockResponse};
 
 mod backlog;
+mod batching;
 mod claims;
 mod topics;
 
