@@ -12,6 +12,7 @@ use indicatif::ProgressBar;
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::text_file::Utf16Decoder;
 use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 
@@ -22,6 +23,12 @@ use super::waker::Waker;
 
 /// The initial buffer size.
 const BLOCK_BYTES: usize = 256 << 10;
+/// The size of the buffer, and of a pipe, once reads have filled them. Linux allows no larger pipe by default.
+const BULK_BYTES: usize = 1 << 20;
+const PIPE_BYTES_DEFAULT: usize = 64 << 10;
+/// A program that writes so much at once buffers its output. If it goes on within [`BUFFERED_WAIT_MS`], it has not paused.
+const BUFFERED_BYTES_MIN: usize = 4 << 10;
+const BUFFERED_WAIT_MS: u8 = 1;
 /// Linux discards the rest of a longer line, except for its newline, while a terminal is in canonical mode.
 pub(crate) const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 const STDIN: &str = "stdin";
@@ -47,6 +54,8 @@ pub(crate) struct Source {
     utf16: Option<Utf16Decoder>,
     /// How much more may be read.
     remaining: u64,
+    last_read_bytes: usize,
+    has_grown_pipe: bool,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -94,6 +103,8 @@ impl Source {
             decompression: None,
             utf16: None,
             remaining: u64::MAX,
+            last_read_bytes: 0,
+            has_grown_pipe: false,
             buffer: vec![0; BLOCK_BYTES],
             start: 0,
             end: 0,
@@ -199,6 +210,17 @@ impl Source {
         self.start += count;
     }
 
+    /// Whether more can be read, or the input has ended, without a pause of its writer.
+    pub(crate) fn is_ready(&self) -> bool {
+        let wait_ms = if self.last_read_bytes >= BUFFERED_BYTES_MIN { BUFFERED_WAIT_MS } else { 0 };
+        poll(&mut [PollFd::new(self.file.as_fd(), PollFlags::POLLIN)], wait_ms).is_ok_and(|count| count > 0)
+    }
+
+    /// Whether a wait for it is one for a program or a person. A compressed file is all there, however slowly it is decompressed.
+    pub(crate) fn is_live(&self) -> bool {
+        self.is_pipe || !self.is_decompressed()
+    }
+
     /// Waits until the input is readable, the waker fires or `timeout` expires. A regular file is always readable.
     pub(crate) fn wait(&self, waker: &Waker, timeout: Option<Duration>) -> io::Result<Wake> {
         let timeout = timeout.map_or(PollTimeout::NONE, |timeout| {
@@ -242,6 +264,7 @@ impl Source {
             self.end -= self.start;
             self.start = 0;
         }
+        self.grow_for_bulk(limit);
         // A terminal's line must come in one read, to show its length.
         let room_min = if self.is_terminal { TERMINAL_LINE_BYTES_MAX + 1 } else { 1 };
         if self.end + room_min > self.buffer.len() {
@@ -264,11 +287,25 @@ impl Source {
             decompression.finish()?;
         }
         self.remaining -= count as u64;
+        self.last_read_bytes = count;
         self.end += count;
         self.is_at_end = count == 0;
         self.cut_line_bytes = self.is_cut(&self.buffer[self.end - count..self.end]).then_some(count);
         self.decode_from(self.end - count)?;
         Ok(true)
+    }
+
+    /// Fewer and larger reads save switches between threads and processes. Slow input keeps its small pipe, because a user's pipes
+    /// have a common limit.
+    fn grow_for_bulk(&mut self, limit: usize) {
+        if self.last_read_bytes > BLOCK_BYTES / 2 && self.buffer.len() < BULK_BYTES.min(limit) {
+            self.buffer.resize(BULK_BYTES.min(limit), 0);
+        }
+        if self.is_pipe && !self.has_grown_pipe && self.last_read_bytes > PIPE_BYTES_DEFAULT / 2 {
+            self.has_grown_pipe = true;
+            // It fails for a socket, and at that limit.
+            let _ = fcntl(&self.file, FcntlArg::F_SETPIPE_SZ(BULK_BYTES as i32));
+        }
     }
 
     fn is_cut(&self, line: &[u8]) -> bool {
@@ -339,6 +376,18 @@ mod tests {
             assert!(source.fill(2 * BLOCK_BYTES).unwrap());
         }
         assert_eq!(source.bytes().0.len(), BLOCK_BYTES + 1);
+    }
+
+    #[test]
+    fn a_pipe_is_enlarged_only_once_it_has_been_filled() {
+        let (read, mut write) = io::pipe().unwrap();
+        let mut source = Source::of_file("in".to_owned(), File::from(OwnedFd::from(read))).unwrap();
+        for (length, has_grown) in [(10, false), (PIPE_BYTES_DEFAULT, false), (10, true)] {
+            assert!(!source.is_ready());
+            write.write_all(&vec![0; length]).unwrap();
+            assert!(source.is_ready() && source.fill(BULK_BYTES).unwrap());
+            assert_eq!(fcntl(&write, FcntlArg::F_GETPIPE_SZ) == Ok(BULK_BYTES as i32), has_grown);
+        }
     }
 
     #[test]

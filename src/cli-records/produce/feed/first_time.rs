@@ -87,10 +87,8 @@ impl Feed<'_> {
     fn read_ahead(&mut self, source: &mut Source, lookahead: &mut Lookahead) -> anyhow::Result<bool> {
         let Session { clock, waker, .. } = self.session;
         let holds_until = *lookahead.holds_until.get_or_insert(clock.elapsed() + HOLD_TIME);
-        // A compressed file is all there, however slowly it is decompressed.
-        let is_live = source.is_pipe || !source.is_decompressed();
         while source.cut_line_bytes.is_none() && !self.is_over(source) {
-            let left = is_live.then(|| holds_until.saturating_sub(clock.elapsed()));
+            let left = source.is_live().then(|| holds_until.saturating_sub(clock.elapsed()));
             match source.wait(waker, left)? {
                 Wake::Input => return Ok(self.read(source)?),
                 _ if left == Some(Duration::ZERO) => break,

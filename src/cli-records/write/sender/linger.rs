@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use klamm_client::InputState;
+
 use super::{Sender, Transaction};
 use crate::write::error::SendError;
 
@@ -31,9 +33,15 @@ impl Sender<'_> {
 
     /// Call it before a wait for input. After a signal, SIGKILL may follow at any time.
     pub(crate) fn note_idle(&mut self, is_terminal: bool) {
+        self.set_input(InputState::Awaited);
         if (is_terminal && !self.options.linger.is_given) || self.session.interrupt.ends_input() {
             self.producer.send_open();
         }
+    }
+
+    /// `--linger` bounds the delay of a line, so with it no batch is held for input that is ready.
+    pub(super) fn set_input(&mut self, state: InputState) {
+        self.producer.set_input(if self.options.linger.is_given { InputState::Awaited } else { state });
     }
 
     /// The time until a batch is to be sent.
