@@ -163,7 +163,7 @@ impl Counter<'_> {
         let checked = match fields.fill(record, rewriting, fixed, now_ms, &mut self.lines, |time_ms| {
             rules.check_time(time_ms, now_ms)
         }) {
-            Ok(()) => fixed.complete(record, encoders, &self.log_name, now_ms, |record, headers| {
+            Ok(()) => fixed.complete(record, None, encoders, &self.log_name, now_ms, |record, headers| {
                 self.check(record, headers)
             }),
             Err(FieldError::OfRecord(why)) => Err(why),

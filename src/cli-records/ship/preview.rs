@@ -12,6 +12,7 @@ use klamm_directory::{Directory, Findings};
 use klamm_storage::RealDisk;
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::last_command::LastCommand;
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use nix::unistd::{AccessFlags, access};
 
@@ -107,7 +108,9 @@ pub(crate) fn is_needless(dir: &Path, shipping: &Shipping, syntax: &Syntax, id: 
     // A run by hand must fail as the first one with new lines would.
     let is_writable = access(&dir.join(LOCK_FILE), AccessFlags::W_OK).is_ok();
     let may_skip = is_writable && !shipping.follows && !shipping.starts_over;
-    let Some(last) = last_command().filter(|last| may_skip && last.is_idle(&*disk, dir, now_ms)) else {
+    let Some(last) = last_command()
+        .filter(|last| may_skip && last.is_idle(&*disk, dir, &[&shipping.topic, POSITIONS_TOPIC], now_ms))
+    else {
         return false;
     };
     let findings = Findings::ignored();

@@ -55,7 +55,7 @@ pub(super) struct Reading<'a> {
     format: Format<'a>,
     ending: Ending,
     content: Content,
-    parser: Parser<'a>,
+    pub(super) parser: Parser<'a>,
     /// The line endings that have been passed before the first block.
     passed_lines: u64,
     /// Why the file does not seem to be lines of text.

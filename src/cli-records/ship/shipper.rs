@@ -514,6 +514,7 @@ impl<'a> Shipper<'a> {
         let (root, entry) = (&family.root, &family.entries[index]);
         let Some(position) = positions.stored.position(root, entry.id) else { return Ok(()) };
         let mut reading = Reading::open(&entry.file, position, ending, self.format)?;
+        reading.parser.set_ahead(self.sender.ahead());
         self.sender.begin_input(&entry.file.path.display().to_string(), position.sent_lines, false);
         self.sender.set_file_name(&self.shipping.log_name(root, &positions.stored.families[root]));
         self.sender.set_file_time(finished_ms(&entry.file, position));

@@ -221,7 +221,8 @@ impl<'a> Feed<'a> {
         self.sender.separate_file(size.unwrap_or(0));
         // The decompression counts the bytes of the file itself.
         let counted = if source.is_decompressed() { None } else { Some(&bar) };
-        let parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
+        let mut parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
+        parser.set_ahead(self.sender.ahead());
         let lookahead = Some(Lookahead::default());
         let mut input = Input { source, parser, is_array: false, lookahead, is_skipping: false };
         if decompresses && size.is_none() {
@@ -392,17 +393,19 @@ impl<'a> Feed<'a> {
     /// Returns when the input is readable or the run is over. Meanwhile it sends the batches that become due.
     fn wait_for_input(&mut self, input: &mut Input<'_>) -> anyhow::Result<()> {
         let Session { clock, waker, .. } = self.session;
-        match input.source.wait(waker, Some(Duration::ZERO))? {
-            Wake::Input => return Ok(()),
-            Wake::Waker | Wake::Nothing => self.sender.report_deliveries()?,
+        if input.source.is_ready() {
+            return Ok(());
         }
+        self.sender.report_deliveries()?;
         self.sender.output().flush_all()?;
         let mut idle_at = self.syntax.splitter.joins_lines().then(|| clock.elapsed() + RECORD_IDLE);
         // A record of several lines that is ended meanwhile has arrived before this wait.
         let mut waited = Waited::default();
         while !self.sender.is_over() {
             self.check_reader(&input.source)?;
-            self.sender.note_idle(input.source.is_terminal);
+            if input.source.is_live() {
+                self.sender.note_idle(input.source.is_terminal);
+            }
             let idle_in = idle_at.map(|at| at.saturating_sub(clock.elapsed()));
             let next_timeout = [
                 self.sender.linger_left(),
@@ -435,8 +438,7 @@ impl<'a> Feed<'a> {
                 }
             }
         }
-        // A file keeps the reader waiting only for its decompression.
-        if input.source.is_pipe || !input.source.is_decompressed() {
+        if input.source.is_live() {
             self.sender.line_time().waited += waited;
         }
         Ok(())

@@ -2,6 +2,7 @@
 //!
 //! A [`Parser`] does no I/O. It passes what it finds to a [`Receiver`], and says how many bytes it has consumed.
 
+mod ahead;
 mod csv;
 mod json_array;
 
@@ -9,6 +10,7 @@ use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::{Delimited, Resume, Splitter, Take};
 use klamm_cli_base::schemas::Encoder;
 
+pub(crate) use self::ahead::Ahead;
 use self::csv::CsvParser;
 pub(crate) use self::csv::{CsvOptions, Layout, Survey, Types};
 use self::json_array::Expected;
@@ -96,6 +98,16 @@ pub(crate) trait Receiver {
     /// Counts as one line. `text` is what `--tee` prints.
     fn record(&mut self, record: &mut InputRecord<'_>, text: &[u8]) -> Result<(), SendError>;
 
+    /// Like [`Self::record`], with what [`Ahead::Encode`] has made of the value.
+    fn encoded_record(
+        &mut self,
+        record: &mut InputRecord<'_>,
+        _: Option<&[u8]>,
+        text: &[u8],
+    ) -> Result<(), SendError> {
+        self.record(record, text)
+    }
+
     /// Takes any number of the leading records of `bytes` at once, and returns their length. It leaves one that
     /// [may begin](Compressed::may_begin) with compressed data.
     fn records(&mut self, delimited: &Delimited, bytes: &[u8]) -> Result<usize, SendError>;
@@ -151,9 +163,11 @@ impl Taken {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Parser<'a> {
     syntax: &'a Syntax,
     is_lenient: bool,
+    ahead: Ahead<'a>,
     /// Until compressed data has been found.
     expects_plain_lines: bool,
     /// With `--record-start`, the lines that have been joined although none has matched. `None` once one has, or after the error.
@@ -161,6 +175,7 @@ pub(crate) struct Parser<'a> {
     state: State<'a>,
 }
 
+#[derive(Clone)]
 enum State<'a> {
     Split,
     Csv(CsvParser<'a>),
@@ -179,10 +194,16 @@ impl<'a> Parser<'a> {
         Self {
             syntax,
             is_lenient: is_lenient && syntax.splitter.reads_text(),
+            ahead: Ahead::Nothing,
             expects_plain_lines: syntax.expects_plain_lines,
             unmatched_lines: Some(0),
             state,
         }
+    }
+
+    /// Lets it use several threads.
+    pub(crate) fn set_ahead(&mut self, ahead: Ahead<'a>) {
+        self.ahead = ahead;
     }
 
     /// A parser that goes on from the same place, to look ahead.
@@ -199,6 +220,18 @@ impl<'a> Parser<'a> {
 
     /// Passes on every complete record in `bytes`. `is_last` means that no more input follows.
     pub(crate) fn take(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        receiver: &mut dyn Receiver,
+    ) -> Result<Taken, SendError> {
+        match &self.divide(bytes)[..] {
+            [] | [_] => self.take_in_order(bytes, is_last, receiver),
+            parts => self.take_parts(bytes, parts, is_last, receiver),
+        }
+    }
+
+    fn take_in_order(
         &mut self,
         bytes: &[u8],
         is_last: bool,

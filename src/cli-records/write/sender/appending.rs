@@ -14,11 +14,13 @@ use crate::write::error::SendError;
 use crate::write::parser::{Place, Receiver as _};
 
 impl Sender<'_> {
-    /// Appends the record or reports why that is impossible. Either counts as one line.
+    /// Appends the record or reports why that is impossible. Either counts as one line. `encoded` is its value, if that has been
+    /// encoded already.
     pub(super) fn send(
         &mut self,
         record: &mut InputRecord<'_>,
         rewriting: Option<Rewriting<'_>>,
+        encoded: Option<&[u8]>,
     ) -> Result<(), SendError> {
         let has_return = |value: Option<&[u8]>| value.is_some_and(|value| value.ends_with(b"\r"));
         // One that a program has decoded is no line ending of the input.
@@ -31,7 +33,7 @@ impl Sender<'_> {
             self.warnings.has_told_of_seconds = true;
             self.warn(Place::NextLine, &warning);
         }
-        if let Err(why) = self.append(record, rewriting)? {
+        if let Err(why) = self.append(record, rewriting, encoded)? {
             self.reporter.reject(&why, self.output);
         }
         if !self.producer.has_capacity() {
@@ -90,6 +92,7 @@ impl Sender<'_> {
         &mut self,
         record: &mut InputRecord<'_>,
         rewriting: Option<Rewriting<'_>>,
+        encoded: Option<&[u8]>,
     ) -> Result<Result<(), String>, SendError> {
         let SendOptions { fields, fixed, encoders, .. } = self.options;
         if self.rules.latest.requires_key && fields.is_keyless_blank(record, fixed) {
@@ -106,9 +109,10 @@ impl Sender<'_> {
             Err(why) => return Ok(Err(why)),
         };
         let tag = self.reporter.tag() + 1;
-        let appended = fixed.complete(record, encoders, &self.file_name, self.now_ms, |new, headers| {
-            self.producer.append(topic, new, headers, tag).map(|()| new.timestamp_ms)
-        });
+        let appended =
+            fixed.complete(record, encoded, encoders, &self.file_name, self.now_ms, |new, headers| {
+                self.producer.append(topic, new, headers, tag).map(|()| new.timestamp_ms)
+            });
         Ok(match appended {
             Ok(Ok(timestamp_ms)) => {
                 self.count_sent(topic, timestamp_ms, 1);

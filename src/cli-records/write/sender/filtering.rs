@@ -36,10 +36,7 @@ impl Sender<'_> {
     /// Filters and sends any number of the leading lines of `bytes`, and returns their length.
     pub(super) fn filter_lines(&mut self, filter: &LineFilter, bytes: &[u8]) -> Result<usize, SendError> {
         let Some(lines) = self.options.plain_lines else { return Ok(0) };
-        // After each pause, the rest of the block would be filtered again.
-        let counts_records = self.options.count_max < u64::MAX
-            || self.transaction.as_ref().is_some_and(|transaction| transaction.room() < u64::MAX);
-        if counts_records || self.pace.is_some() || self.reporter.has_blank_lines() {
+        if self.pauses_within_blocks() || self.reporter.has_blank_lines() {
             return Ok(0);
         }
         self.renew_if_idle()?;
@@ -141,7 +138,7 @@ impl Sender<'_> {
             }
             Fate::Kept => {
                 self.reporter.add_selected();
-                self.send(line, None)?;
+                self.send(line, None, None)?;
                 self.tee(text)?;
             }
             Fate::Rewritten(indexes) => {
@@ -151,7 +148,7 @@ impl Sender<'_> {
                         self.continue_line();
                     }
                     let (mut record, rewriting) = filter.record_of(line, results, index);
-                    self.send(&mut record, Some(rewriting))?;
+                    self.send(&mut record, Some(rewriting), None)?;
                     self.tee(record.value.as_deref().unwrap_or_default())?;
                     self.tee(b"\n")?;
                 }

@@ -38,8 +38,8 @@ use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::output::{Output, Severity, warn_directly};
 use klamm_client::{
-    Bootstrap, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer, ProducerOptions,
-    TopicHandle,
+    Bootstrap, Delivery, DeliveryCause, InputState, InvalidRecords, Mark, NewRecord, Producer,
+    ProducerOptions, TopicHandle,
 };
 use klamm_record::BatchHeader;
 pub(crate) use lines::Lines;
@@ -62,7 +62,7 @@ use waiting::{Event, Waiting};
 
 use super::error::{SendError, is_transient};
 use super::line_time::LineTime;
-use super::parser::{Place, Receiver};
+use super::parser::{Ahead, Place, Receiver};
 use super::session::Session;
 use super::signatures::Compressed;
 use crate::audit_tally::Tally;
@@ -232,6 +232,7 @@ impl<'a> Sender<'a> {
     /// Call it before each block of input.
     pub(crate) fn note_time(&mut self) {
         self.now_ms = self.producer.generate_time();
+        self.set_input(InputState::Ready);
     }
 
     pub(crate) fn name(&self, place: Place) -> String {
@@ -280,6 +281,23 @@ impl<'a> Sender<'a> {
             let has_bad_record = !transaction.is_repeatable() && self.reporter.has_failures();
             has_bad_record || self.failure.is_some() || self.session.interrupt.is_set()
         })
+    }
+
+    /// What a parser may do on other threads. With a filter, most lines may not need to be encoded.
+    pub(crate) fn ahead(&self) -> Ahead<'a> {
+        match &self.options.encoders.value {
+            _ if self.pauses_within_blocks() => Ahead::Nothing,
+            Some(encoder) if self.options.filter.is_none() => Ahead::Encode(encoder),
+            _ => Ahead::Parse,
+        }
+    }
+
+    /// Whether a number or a rate of records ends the work on a block. What is done ahead would be done again after each pause.
+    fn pauses_within_blocks(&self) -> bool {
+        let every = self.options.transaction.as_ref().and_then(|transaction| transaction.every);
+        self.options.count_max < u64::MAX
+            || matches!(every, Some(CommitInterval::Records(_)))
+            || self.pace.is_some()
     }
 
     /// The maximum input size of one record.
@@ -452,6 +470,7 @@ impl<'a> Sender<'a> {
             if self.has_lost_reader() {
                 return Ok(());
             }
+            self.set_input(InputState::Awaited);
             self.session
                 .waker
                 .wait([self.due_in(), self.linger_left()].into_iter().flatten().fold(left, Duration::min))?;
@@ -486,12 +505,21 @@ impl Receiver for Sender<'_> {
     }
 
     fn record(&mut self, record: &mut InputRecord<'_>, text: &[u8]) -> Result<(), SendError> {
+        self.encoded_record(record, None, text)
+    }
+
+    fn encoded_record(
+        &mut self,
+        record: &mut InputRecord<'_>,
+        encoded: Option<&[u8]>,
+        text: &[u8],
+    ) -> Result<(), SendError> {
         self.reporter.reject_blank_lines(self.output);
         self.reporter.found_record(self.output);
         if let Some(filter) = &self.options.filter {
             return self.filter_line(filter, record, text);
         }
-        self.send(record, None)?;
+        self.send(record, None, encoded)?;
         self.tee(text)
     }
 

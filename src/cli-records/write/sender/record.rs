@@ -61,11 +61,13 @@ impl Fixed {
         headers
     }
 
-    /// Calls `append` with the record as it is to be sent. Fails if that does not fit its schemas.
+    /// Calls `append` with the record as it is to be sent. Fails if that does not fit its schemas. `encoded` is the value by
+    /// its schema, if that is known.
     #[inline]
     pub(crate) fn complete<T>(
         &self,
         record: &InputRecord<'_>,
+        encoded: Option<&[u8]>,
         encoders: &Encoders,
         file_name: &str,
         now_ms: i64,
@@ -73,7 +75,10 @@ impl Fixed {
     ) -> Result<T, String> {
         let key = record.key.as_deref().or(self.key.as_deref());
         let key = encode(encoders.key.as_ref(), key).map_err(|why| format!("key: {why}"))?;
-        let value = encode(encoders.value.as_ref(), record.value.as_deref())?;
+        let value = match encoded {
+            Some(encoded) => Some(encoded.into()),
+            None => encode(encoders.value.as_ref(), record.value.as_deref())?,
+        };
         let new = NewRecord {
             partition: self.partition.or(record.partition.filter(|_| self.keeps_partition)),
             timestamp_ms: record.timestamp_ms.or(self.timestamp_ms).unwrap_or(now_ms),

@@ -1,4 +1,5 @@
-//! The fast path for delimited records has the results of the general path, which `--tee` selects.
+//! The fast path for delimited records has the results of the general path, which `--tee` selects. Parsing on several threads has
+//! those of one thread, which `-c` selects.
 
 use super::LogDir;
 use crate::support::CommandOutput;
@@ -62,5 +63,63 @@ fn records_errors_and_exit_codes_are_those_of_the_general_path() {
         assert!(!fast.2.is_empty(), "{arguments:?}: {}", fast.1);
         assert_eq!((fast.0, &fast.1), (general.0, &general.1), "{arguments:?}");
         assert!(fast.2 == general.2, "{arguments:?}");
+    }
+}
+
+/// 600 KB of `ordinary` lines with a number in place of each `#`, among which one in 150 is `odd`.
+fn lines_of(random: &mut Random, ordinary: &str, odd: &[&str]) -> String {
+    let mut input = String::new();
+    while input.len() < 600_000 {
+        let is_odd = input.len() > 20_000 && random.one_in(150);
+        let line = if is_odd { odd[random.below(odd.len())] } else { ordinary };
+        input += &line.replace('#', &input.len().to_string()).replace('~', &"x".repeat(random.below(900)));
+    }
+    input
+}
+
+#[test]
+fn several_threads_give_the_records_and_messages_of_one() {
+    let mut random = Random::new();
+    let dirs = [LogDir::new(), LogDir::new()];
+    let folder = tempfile::tempdir().unwrap();
+    let schema = folder.path().join("row.proto");
+    std::fs::write(&schema, "syntax = \"proto3\"; message Row { int64 id = 1; string text = 2; }").unwrap();
+    let schema = schema.to_str().unwrap();
+    let envelope = "{\"key\":\"#\",\"value\":\"~\\n\",\"headers\":[{\"key\":\"a\",\"value\":\"#\"},{\"key\":\"b\",\"value\":null}],\"timestamp\":1700000000001}\n";
+    let rows = [
+        "\n",
+        "#,\"a\nb,~\n\"\r\n",
+        "#\n",
+        "text,~\n",
+        "#,\"a\"b\n",
+        ",\n",
+        "\u{feff}id,other\n",
+        "id,text\n",
+    ];
+    let cases: [(&[&str], &str, &str, &[&str]); 5] = [
+        (
+            &["--schema", schema, "--key-field", ".id"],
+            "",
+            "{\"id\":#,\"text\":\"~\"}\n",
+            &["\n", "{\"id\":[]}\n", "#,\n"],
+        ),
+        (&["--schema", schema, "-K", "="], "", "#={\"text\":\"~\"}\n", &["\n", "no key\n", "#={\"no\":1}\n"]),
+        (&["--json"], "", envelope, &["\n", "{\"value\":\n", "{\"key\":\"#\",\"value\":null}\n"]),
+        (&["--csv"], "id,text\n", "#,~\n", &rows),
+        (&["--csv", "--schema", schema], "id,text\n", "#,\"~\n~\"\n", &rows),
+    ];
+    for (number, (flags, header, ordinary, odd)) in cases.into_iter().enumerate() {
+        let topic = format!("t{number}");
+        let input = header.to_owned() + &lines_of(&mut random, ordinary, odd);
+        let arguments = [&["produce", &topic, "--tee", "--timestamp", "1700000000"], flags].concat();
+        let [several, one] = [(&dirs[0], &[][..]), (&dirs[1], &["-c", "1000000"])].map(|(dir, count)| {
+            let CommandOutput { code, out, err, .. } =
+                dir.klamm(&[&arguments, count].concat(), input.as_bytes());
+            let records = dir.consume(&topic, "%T %k %v{base64} %h{%k=%v,}\\n");
+            (code, err.replace(dir.0.path().to_str().unwrap(), "DIR"), out, records)
+        });
+        assert!(several.3.lines().count() > 500, "{flags:?}: {}", several.1);
+        assert_eq!((several.0, &several.1), (one.0, &one.1), "{flags:?}");
+        assert!(several == one, "{flags:?}");
     }
 }

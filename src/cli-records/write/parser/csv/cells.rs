@@ -17,6 +17,7 @@ const NESTED_DEPTH_MAX: usize = 200;
 const DAYS_MAX: f64 = 2_932_896.0;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
+#[derive(Clone, PartialEq)]
 pub(super) struct Column {
     name: String,
     /// What follows "column" in a message.

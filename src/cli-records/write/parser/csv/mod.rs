@@ -70,6 +70,7 @@ pub(crate) struct Layout {
 }
 
 /// How the rows of one input become objects.
+#[derive(Clone)]
 struct Table<'a> {
     options: &'a CsvOptions,
     layout: Layout,
@@ -78,13 +79,14 @@ struct Table<'a> {
 }
 
 /// What is still to be pointed out in an input.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq)]
 struct Watches {
     decimal_commas: bool,
     quotes: bool,
     mixed_columns: usize,
 }
 
+#[derive(Clone)]
 pub(super) struct CsvParser<'a> {
     options: &'a CsvOptions,
     schema: Option<&'a Encoder>,
@@ -95,7 +97,7 @@ pub(super) struct CsvParser<'a> {
 }
 
 /// What an earlier pass over the input has found in each column. Without one, the rows at hand choose the types.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Survey {
     columns: Option<Vec<Evidence>>,
     /// Whether later rows need not be read: no type depends on all cells, and each column without a type has shown a cell.
@@ -109,6 +111,17 @@ impl<'a> CsvParser<'a> {
 
     pub(super) fn layout(&self) -> Option<&Layout> {
         self.table.as_ref().map(|table| &table.layout)
+    }
+
+    /// Whether rows are read in the same way wherever a block ends.
+    pub(super) fn is_divisible(&self) -> bool {
+        self.table.as_ref().is_some_and(|table| self.survey.columns.is_some() || !table.lacks_types())
+    }
+
+    /// Whether both would make the same of any row.
+    pub(super) fn has_state_of(&self, other: &Self) -> bool {
+        let (Some(own), Some(other)) = (&self.table, &other.table) else { return false };
+        own.layout == other.layout && own.columns == other.columns && own.watches == other.watches
     }
 
     pub(super) fn set_layout(&mut self, layout: Layout) {
@@ -201,7 +214,7 @@ impl<'a> CsvParser<'a> {
         }
         let Some(table) = &mut self.table else { return Ok(Taken::of(start)) };
         let rows = &bytes[start..];
-        if table.layout.types.contains(&ColumnType::Auto) || table.unseen_columns().next().is_some() {
+        if table.lacks_types() {
             let mut sample = Vec::new();
             if self.survey.columns.is_none() {
                 table.examine(rows, is_last, &mut sample);
@@ -228,6 +241,10 @@ impl Table<'_> {
             let column = &self.columns[index];
             self.layout.types[index] == ColumnType::Any && column.types.is_none() && !column.has_text
         })
+    }
+
+    fn lacks_types(&self) -> bool {
+        self.layout.types.contains(&ColumnType::Auto) || self.unseen_columns().next().is_some()
     }
 
     /// Adds the cells of the columns that have no type yet. Returns the length of the complete rows.
