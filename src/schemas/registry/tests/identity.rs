@@ -13,7 +13,7 @@ fn rows(kind: &str) -> impl Iterator<Item = Vec<&'static str>> {
 }
 
 /// The subjects whose schemas the earlier version printed differently.
-const REPRINTED: [&str; 3] = ["proto", "json", "json-normal"];
+const REPRINTED: [&str; 4] = ["proto", "proto-normal", "json", "json-normal"];
 
 /// Each ID and GUID of the earlier version resolves, and a request gets its ID again unless its text is another now.
 fn assert_responds_as_before(registry: &mut Registry) {
