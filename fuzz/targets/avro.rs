@@ -4,7 +4,7 @@
 use klamm_fuzz::schemas;
 use klamm_schemas::avro::decode::{Form, Options, decode};
 use klamm_schemas::avro::encode::encode;
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::Tape;
 use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
 use libfuzzer_sys::fuzz_target;
 
@@ -35,8 +35,8 @@ fuzz_target!(init: schemas::write_seeds("avro", Kind::Avro, &SEEDS), |data: &[u8
         let Parsed::Avro(document) = schema else { return };
         let options = Options { form: Form::Branches, has_bytes_length: false };
         let text = if is_json { Some(record.to_vec()) } else { decode(document, record, &options).ok().map(|it| it.json) };
-        let value = text.and_then(|text| Json::parse(&text, VALUE_DEPTH_MAX).ok());
-        if let Some(Ok(bytes)) = value.map(|value| encode(document, &value, !is_json))
+        let value = text.as_ref().and_then(|text| Tape::parse(text, VALUE_DEPTH_MAX).ok());
+        if let Some(Ok(bytes)) = value.map(|value| encode(document, value.root(), !is_json))
             && let Err(error) = decode(document, &bytes, &options)
         {
             assert!(error.0.contains("limit"), "written but not read: {error}");

@@ -2,7 +2,7 @@
 #![no_main]
 
 use klamm_fuzz::schemas;
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::Tape;
 use klamm_schemas::{Kind, VALUE_DEPTH_MAX};
 use libfuzzer_sys::fuzz_target;
 
@@ -38,8 +38,8 @@ const SEEDS: [(u8, &str); 3] = [
 
 fuzz_target!(init: schemas::write_seeds("json_schema", Kind::Json, &SEEDS), |data: &[u8]| {
     schemas::run(Kind::Json, data, |schema, record, _| {
-        if let (Ok(Some(validator)), Ok(value)) = (schema.validator(), Json::parse(record, VALUE_DEPTH_MAX)) {
-            let _ = validator.check(&value);
+        if let (Ok(Some(validator)), Ok(value)) = (schema.validator(), Tape::parse(record, VALUE_DEPTH_MAX)) {
+            let _ = validator.check(value.root());
         }
     });
 });

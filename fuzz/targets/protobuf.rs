@@ -5,7 +5,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_fuzz::schemas;
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::Tape;
 use klamm_schemas::protobuf::Document;
 use klamm_schemas::protobuf::record::{self, Form};
 use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
@@ -69,8 +69,8 @@ fuzz_target!(init: write_seeds(), |data: &[u8]| {
 fn records(schema: &Parsed, bytes: &[u8], is_json: bool) {
     let Parsed::Protobuf(document) = schema else { return };
     if is_json {
-        if let (Some(message), Ok(value)) = (document.message(&[0]), Json::parse(bytes, VALUE_DEPTH_MAX))
-            && let Ok(written) = record::encode(message, &value)
+        if let (Some(message), Ok(value)) = (document.message(&[0]), Tape::parse(bytes, VALUE_DEPTH_MAX))
+            && let Ok(written) = record::encode(message, value.root())
         {
             let _ = record::decode(message, &written, Form::Plain);
         }

@@ -32,6 +32,9 @@ pub const VALUE_DEPTH_MAX: usize = 300;
 /// The maximum number of references of a schema, including transitive ones.
 pub const REFERENCES_MAX: usize = 1_000;
 
+/// The room with which the encoding of a record begins. Most need no more.
+const ENCODED_BYTES_RESERVED: usize = 512;
+
 /// The language of a schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {

@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use klamm_client::HttpError;
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::{JsonRef, Tape};
 use klamm_schemas::number::Number;
 use klamm_schemas::prefix::{self, SchemaId};
 use klamm_schemas::registry::Subject;
@@ -121,30 +121,32 @@ impl SchemaEncoder {
     fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         // The name of a branch adds a level.
         let depth_max = if self.union_branches { 2 * VALUE_DEPTH_MAX } else { VALUE_DEPTH_MAX };
-        let parse = || Json::parse_unique(text, depth_max).map_err(|why| format!("not JSON: {why}"));
-        let data = match &self.schema {
-            Parsed::Avro(document) => avro::encode::encode(document, &parse()?, self.union_branches)
+        let parse = || Tape::parse(text, depth_max).map_err(|why| format!("not JSON: {why}"));
+        let mut data = match &self.schema {
+            Parsed::Avro(document) => avro::encode::encode(document, parse()?.root(), self.union_branches)
                 .map_err(|error| error.to_string())?,
             Parsed::Json(_) => {
-                let value = parse()?;
-                self.validate(&value).map_err(|error| error.to_string())?;
-                value.to_string().into_bytes()
+                let tape = parse()?;
+                self.validate(tape.root()).map_err(|error| error.to_string())?;
+                let mut json = String::with_capacity(self.prefix.len() + text.len());
+                tape.root().append_to(&mut json);
+                json.into_bytes()
             }
             Parsed::Protobuf(document) => {
                 let message = document.message(&self.message).ok_or("the Protobuf schema has no message")?;
-                protobuf::record::encode(message, &parse()?).map_err(|error| error.to_string())?
+                protobuf::record::encode(message, parse()?.root()).map_err(|error| error.to_string())?
             }
         };
         let is_plain_bytes = self.prefix.is_empty()
             && matches!(&self.schema, Parsed::Avro(it) if it.root.shape == avro::Shape::Bytes);
-        Ok(if is_plain_bytes {
-            avro::encode::with_length(&data)
-        } else {
-            [self.prefix.as_slice(), &data].concat()
-        })
+        if is_plain_bytes {
+            return Ok(avro::encode::with_length(&data));
+        }
+        data.splice(..0, self.prefix.iter().copied());
+        Ok(data)
     }
 
-    fn validate(&self, value: &Json) -> anyhow::Result<()> {
+    fn validate(&self, value: JsonRef<'_>) -> anyhow::Result<()> {
         match &self.validator {
             Some(validator) if validator.needs_deep_stack(value) => {
                 Ok(on_deep_stack(|| validator.check(value))??)

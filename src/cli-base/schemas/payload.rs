@@ -82,9 +82,9 @@ impl PayloadDecoder {
                 let part = if has_two_readings { self.either(schema, read) } else { read(false) }?;
                 return Ok(Part { type_name: schema.type_names.of_avro(document, data), ..part });
             }
-            Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
-                .map_err(|why| anyhow!("the data is not JSON: {why}"))?
-                .to_string(),
+            Parsed::Json(_) => {
+                Json::compact(data, VALUE_DEPTH_MAX).map_err(|why| anyhow!("the data is not JSON: {why}"))?
+            }
             Parsed::Protobuf(document) => return self.protobuf(schema, document, payload),
         };
         Ok(Part { json: json.into_bytes(), ..Part::default() })
@@ -230,7 +230,7 @@ impl PayloadDecoder {
         let compared = differs.then(|| decode(protobuf::record::Form::Numbers)).transpose()?;
         let needs_decimals = shown.has_decimals && self.queries.has_output(side);
         let with_decimals = needs_decimals.then(|| decode(protobuf::record::Form::Decimals)).transpose()?;
-        let text = |decoded: protobuf::record::Decoded| decoded.value.to_string().into_bytes();
+        let text = |decoded: protobuf::record::Decoded| decoded.json.into_bytes();
         Ok(Part {
             has_unknown_fields: shown.has_unknown_fields,
             unknown_type: shown.unknown_type.clone(),

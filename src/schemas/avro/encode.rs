@@ -2,21 +2,23 @@
 //! that gives it back unchanged, or else to the one that changes it least; it may also name its branch, as in Avro's
 //! JSON encoding.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
+use foldhash::HashMap;
 use klamm_json::Decimal;
+use smallvec::SmallVec;
 
 use super::decode::is_big_decimal_encoding;
-use super::logical::{self, DecimalType, Temporal};
+use super::logical::{self, Logical, Temporal};
 use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
-use crate::Unwritable;
 use crate::budget::Budget;
-use crate::exact::{Json, Members};
+use crate::exact::{JsonRef, Token};
+use crate::{ENCODED_BYTES_RESERVED, Unwritable};
 
 /// The step budget of a record, and the addition per value. It bounds defaults and failed union branches.
 const STEPS_MIN: usize = 1 << 20;
 const STEPS_PER_VALUE: usize = 1_000;
-/// A step is one value, or this many bytes, symbols or branches.
+/// A step is one value, or this many bytes or branches.
 const ITEMS_PER_STEP: usize = 16;
 /// Defaults may fill a record up to this size.
 const FILLED_BYTES_MAX: usize = 256 << 20;
@@ -38,32 +40,39 @@ enum Naming {
     Always,
 }
 
+/// Whether errors have a text. Most come from the branches that a union's value does not take, and nobody reads them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Errors {
+    Blank,
+    Explained,
+}
+
 /// With `has_branches`, every union value other than null must name its branch. Otherwise names are recognized only if
 /// the record does not fit without them, because a map can look the same. An error names the field that does not match.
-pub fn encode(document: &Document, value: &Json, has_branches: bool) -> Result<Vec<u8>, Unwritable> {
-    let write = |naming| {
-        let mut writer = Writer::new(document, naming, value);
+pub fn encode(document: &Document, value: JsonRef<'_>, has_branches: bool) -> Result<Vec<u8>, Unwritable> {
+    let write = |naming, errors| {
+        let mut writer = Writer::new(document, naming, errors, value);
         let root = &document.root;
         match root.shape {
             // Confluent's serializers write no length here.
             Shape::Bytes => {
-                writer.binary(&root.properties, value).map_err(|it| misfit(&it, value, &ValuePath::Root))
+                writer.binary(root.logical, value).map_err(|it| writer.misfit(&it, value, &ValuePath::Root))
             }
             _ => writer.value(root, value, &ValuePath::Root).map(|()| writer.bytes),
         }
     };
-    if has_branches {
-        write(Naming::Always)
-    } else {
-        write(Naming::Never).or_else(|_| write(Naming::Preferred))
-    }
+    let (first, second) =
+        if has_branches { (Naming::Always, Naming::Always) } else { (Naming::Never, Naming::Preferred) };
+    write(first, Errors::Blank).or_else(|_| write(second, Errors::Explained))
 }
 
 /// The encoding of the defaults of `fields`. `None` if one has no valid default.
 pub fn encode_defaults(document: &Document, fields: &[Field]) -> Option<Vec<u8>> {
-    let mut writer = Writer { is_default: true, ..Writer::new(document, Naming::Never, &Json::Null) };
+    let nothing = Token::Null;
+    let mut writer =
+        Writer { is_default: true, ..Writer::new(document, Naming::Never, Errors::Blank, nothing.value()) };
     for field in fields {
-        writer.value(&field.schema, field.default.as_ref()?, &ValuePath::Root).ok()?;
+        writer.value(&field.schema, field.default_tape.as_ref()?.root(), &ValuePath::Root).ok()?;
     }
     Some(writer.bytes)
 }
@@ -98,16 +107,13 @@ fn bytes_of(text: &str) -> Option<Vec<u8>> {
     text.chars().map(|one| u8::try_from(one).ok()).collect()
 }
 
-fn misfit(expected: &str, value: &Json, location: &ValuePath<'_>) -> Unwritable {
-    Unwritable::new(location.to_string(), format!("{expected} is expected, not {}", value.shortened()))
-}
-
 /// A union's branch by its index, and the value to write with it.
-type Attempt<'v> = (usize, &'v Json);
+type Attempt<'v> = (usize, JsonRef<'v>);
 
 struct Writer<'a> {
     document: &'a Document,
     naming: Naming,
+    errors: Errors,
     bytes: Vec<u8>,
     /// The sum of the changes to the values written so far.
     change: u64,
@@ -118,20 +124,21 @@ struct Writer<'a> {
     depth: usize,
     budget: Budget,
     /// The whole value, until its size has been added to the budget.
-    uncounted: Option<&'a Json>,
+    uncounted: Option<JsonRef<'a>>,
     /// Once a limit is exceeded, no other union branch is tried.
     beyond_limit: Option<Unwritable>,
     /// By the addresses of a union and a value: the attempt that was chosen, or the error. Without this cache, a value
     /// in nested unions of similar records is written once per combination of branches.
-    choices: HashMap<(*const Schema, *const Json), Result<usize, Unwritable>>,
+    choices: HashMap<(*const Schema, usize), Result<usize, Unwritable>>,
 }
 
 impl<'a> Writer<'a> {
-    fn new(document: &'a Document, naming: Naming, value: &'a Json) -> Self {
+    fn new(document: &'a Document, naming: Naming, errors: Errors, value: JsonRef<'a>) -> Self {
         Self {
             document,
             naming,
-            bytes: Vec::new(),
+            errors,
+            bytes: Vec::with_capacity(ENCODED_BYTES_RESERVED),
             change: 0,
             is_choosing: false,
             is_default: false,
@@ -139,8 +146,19 @@ impl<'a> Writer<'a> {
             budget: Budget::new(STEPS_MIN),
             uncounted: Some(value),
             beyond_limit: None,
-            choices: HashMap::new(),
+            choices: HashMap::default(),
         }
+    }
+
+    fn error(&self, location: &ValuePath<'_>, why: impl FnOnce() -> String) -> Unwritable {
+        match self.errors {
+            Errors::Blank => Unwritable::new(String::new(), String::new()),
+            Errors::Explained => Unwritable::new(location.to_string(), why()),
+        }
+    }
+
+    fn misfit(&self, expected: &str, value: JsonRef<'_>, location: &ValuePath<'_>) -> Unwritable {
+        self.error(location, || format!("{expected} is expected, not {}", value.shortened()))
     }
 
     /// A zigzag varint.
@@ -169,7 +187,12 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn value(&mut self, schema: &Schema, value: &Json, location: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn value(
+        &mut self,
+        schema: &Schema,
+        value: JsonRef<'_>,
+        location: &ValuePath<'_>,
+    ) -> Result<(), Unwritable> {
         let length = value.as_str().or(value.as_number()).map_or(0, str::len);
         if let Some(why) = self.exceeded_limit(1 + length / ITEMS_PER_STEP) {
             let location = crate::beginning(&location.to_string(), 100);
@@ -182,6 +205,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Spends `steps`, and returns the limit that is exceeded, if any.
+    #[inline]
     fn exceeded_limit(&mut self, steps: usize) -> Option<String> {
         if !self.budget.spend(steps)
             && let Some(whole) = self.uncounted.take()
@@ -203,22 +227,27 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn shape(&mut self, schema: &Schema, value: &Json, location: &ValuePath<'_>) -> Result<(), Unwritable> {
-        match (&schema.shape, value) {
-            (Shape::Array(items), Json::Array(values)) => {
-                if !values.is_empty() {
-                    self.count(values.len());
-                    for (index, value) in values.iter().enumerate() {
+    fn shape(
+        &mut self,
+        schema: &Schema,
+        value: JsonRef<'_>,
+        location: &ValuePath<'_>,
+    ) -> Result<(), Unwritable> {
+        match (&schema.shape, value.token()) {
+            (Shape::Array(items), Token::Array { count, .. }) => {
+                if *count > 0 {
+                    self.count(*count);
+                    for (index, value) in value.items().enumerate() {
                         self.value(items, value, &ValuePath::Item(location, index))?;
                     }
                 }
                 self.bytes.push(0);
                 Ok(())
             }
-            (Shape::Map(items), Json::Object(values)) => {
-                if !values.is_empty() {
-                    self.count(values.len());
-                    for (key, value) in values {
+            (Shape::Map(items), Token::Object { count, .. }) => {
+                if *count > 0 {
+                    self.count(*count);
+                    for (key, value) in value.members() {
                         self.counted(key.as_bytes());
                         self.value(items, value, &ValuePath::Field(location, key))?;
                     }
@@ -228,20 +257,20 @@ impl<'a> Writer<'a> {
             }
             (Shape::Union(branches), _) => self.union(branches, value, location),
             (Shape::Named(at), _) => self.named(*at, value, location),
-            _ => self.primitive(schema, value).map_err(|expected| misfit(&expected, value, location)),
+            _ => self.primitive(schema, value).map_err(|expected| self.misfit(&expected, value, location)),
         }
     }
 
     /// The error says what is expected, here and in the functions that this one calls.
-    fn primitive(&mut self, schema: &Schema, value: &Json) -> Result<(), String> {
-        match (&schema.shape, value) {
-            (Shape::Null, Json::Null) => {}
-            (Shape::Boolean, Json::Bool(value)) => self.bytes.push((*value).into()),
+    fn primitive(&mut self, schema: &Schema, value: JsonRef<'_>) -> Result<(), String> {
+        match (&schema.shape, value.token()) {
+            (Shape::Null, Token::Null) => {}
+            (Shape::Boolean, Token::Bool(value)) => self.bytes.push((*value).into()),
             (Shape::Int | Shape::Long, _) => self.integer(schema, value)?,
             (Shape::Float | Shape::Double, _) => self.float(schema.shape == Shape::Double, value)?,
-            (Shape::Bytes, _) => self.binary(&schema.properties, value).map(|bytes| self.counted(&bytes))?,
-            (Shape::String, Json::String(text)) => {
-                if is_uuid(&schema.properties) && logical::uuid(text).is_none() {
+            (Shape::Bytes, _) => self.binary(schema.logical, value).map(|bytes| self.counted(&bytes))?,
+            (Shape::String, Token::String(text)) => {
+                if schema.logical == Some(Logical::Uuid) && !logical::is_uuid(text) {
                     return Err("a UUID such as \"0f8fad5b-d9cb-469f-a165-70867728950e\"".to_owned());
                 }
                 self.counted(text.as_bytes());
@@ -251,13 +280,14 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn integer(&mut self, schema: &Schema, value: &Json) -> Result<(), String> {
+    fn integer(&mut self, schema: &Schema, value: JsonRef<'_>) -> Result<(), String> {
         let is_long = schema.shape == Shape::Long;
-        let temporal = Temporal::of(&schema.properties, is_long);
-        let number = value.as_integer().or_else(|| {
+        let temporal =
+            if let Some(Logical::Temporal(temporal)) = schema.logical { Some(temporal) } else { None };
+        let number = value.as_number().and_then(|text| text.parse().ok()).or_else(|| {
             self.changed(|| RESPELLED);
-            match value {
-                Json::String(text) => temporal.filter(|_| !self.is_default)?.count(text),
+            match value.token() {
+                Token::String(text) => temporal.filter(|_| !self.is_default)?.count(text),
                 _ => value.as_decimal()?.to_i128()?.try_into().ok(),
             }
         });
@@ -271,40 +301,33 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn float(&mut self, is_double: bool, value: &Json) -> Result<(), String> {
+    fn float(&mut self, is_double: bool, value: JsonRef<'_>) -> Result<(), String> {
         let name = if is_double { "double" } else { "float" };
         let text = value.as_number().or(value.as_str().filter(|text| is_non_finite(text))).ok_or(name)?;
         // Each type is parsed by itself, since rounding twice can give another result.
-        let (wide, narrow): (f64, f32) = text.parse().ok().zip(text.parse().ok()).ok_or(name)?;
-        let stored = if is_double { wide } else { narrow.into() };
+        let stored = if is_double { text.parse::<f64>() } else { text.parse::<f32>().map(f64::from) };
+        let stored = stored.map_err(|_| name)?;
         if value.as_number().is_some() {
             if stored.is_infinite() || (stored == 0.0 && value.as_decimal().is_some_and(|it| !it.is_zero())) {
                 return Err(format!("a number in the range of {name}"));
             }
-            self.changed(|| {
-                let shortest = if is_double { format!("{wide:e}") } else { format!("{narrow:e}") };
-                match (Decimal::parse(&shortest) == value.as_decimal(), is_double) {
-                    (true, _) if stored.to_bits() != wide.to_bits() => WIDENED,
-                    (true, _) => u64::from(!text.contains(['.', 'e', 'E'])) * RESPELLED,
-                    (false, true) => ROUNDED_TO_DOUBLE,
-                    (false, false) => ROUNDED_TO_FLOAT,
-                }
-            });
+            self.changed(|| float_change(text, stored, is_double));
         }
         if is_double {
-            self.bytes.extend(wide.to_le_bytes());
+            self.bytes.extend_from_slice(&stored.to_le_bytes());
         } else {
-            self.bytes.extend(narrow.to_le_bytes());
+            let narrow = if stored.is_nan() { f32::NAN } else { stored as f32 };
+            self.bytes.extend_from_slice(&narrow.to_le_bytes());
         }
         Ok(())
     }
 
     /// The content of a `bytes`, or of a `fixed` before it is padded.
-    fn binary(&mut self, properties: &Members, value: &Json) -> Result<Vec<u8>, String> {
-        if logical::is_big_decimal(properties) {
+    fn binary(&mut self, logical: Option<Logical>, value: JsonRef<'_>) -> Result<Vec<u8>, String> {
+        if logical == Some(Logical::BigDecimal) {
             return self.big_decimal(value).ok_or_else(|| "a decimal number".to_owned());
         }
-        let Some(decimal) = DecimalType::of(properties).filter(|_| !self.is_default) else {
+        let (Some(Logical::Decimal(decimal)), false) = (logical, self.is_default) else {
             let bytes = bytes_of(value.as_str().ok_or("bytes")?);
             return Ok(bytes.ok_or("a string with one character up to U+00FF for each byte")?);
         };
@@ -317,7 +340,7 @@ impl<'a> Writer<'a> {
     }
 
     /// From a number, or from its bytes as they are printed.
-    fn big_decimal(&mut self, value: &Json) -> Option<Vec<u8>> {
+    fn big_decimal(&mut self, value: JsonRef<'_>) -> Option<Vec<u8>> {
         let text = value.as_str().or(value.as_number())?;
         let Some((unscaled, scale)) = logical::big_decimal(text) else {
             return bytes_of(value.as_str()?).filter(|bytes| is_big_decimal_encoding(self.document, bytes));
@@ -330,14 +353,16 @@ impl<'a> Writer<'a> {
         Some(self.bytes.split_off(start))
     }
 
-    fn fixed(&mut self, named: &Named, size: usize, value: &Json) -> Result<(), String> {
-        let uuid =
-            value.as_str().filter(|_| !self.is_default && is_uuid(&named.properties)).and_then(logical::uuid);
+    fn fixed(&mut self, named: &Named, size: usize, value: JsonRef<'_>) -> Result<(), String> {
+        let uuid = value
+            .as_str()
+            .filter(|_| !self.is_default && named.logical == Some(Logical::Uuid))
+            .and_then(logical::uuid);
         let bytes = if let Some(uuid) = uuid {
             self.changed(|| RESPELLED);
             Some(uuid.to_vec())
-        } else if DecimalType::of(&named.properties).is_some() && !self.is_default {
-            logical::widened(&self.binary(&named.properties, value)?, size)
+        } else if matches!(named.logical, Some(Logical::Decimal(_))) && !self.is_default {
+            logical::widened(&self.binary(named.logical, value)?, size)
         } else {
             value.as_str().and_then(bytes_of)
         };
@@ -349,30 +374,33 @@ impl<'a> Writer<'a> {
     fn union(
         &mut self,
         branches: &[Schema],
-        value: &Json,
+        value: JsonRef<'_>,
         location: &ValuePath<'_>,
     ) -> Result<(), Unwritable> {
-        let attempts = self.attempts(branches, value);
-        let key = (branches.as_ptr(), std::ptr::from_ref(value));
-        match (&attempts[..], self.choices.get(&key).cloned()) {
-            ([], _) => {
+        let mut attempts = SmallVec::new();
+        self.find_attempts(branches, value, &mut attempts);
+        match attempts[..] {
+            [] => {
                 let names = listed(branches.iter().map(|branch| self.document.type_name(branch)), " or ");
                 let is_unnamed = self.naming == Naming::Always && !self.is_default;
                 let expected = if is_unnamed { format!("{{\"BRANCH\":value}} with {names}") } else { names };
-                Err(misfit(&expected, value, location))
+                return Err(self.misfit(&expected, value, location));
             }
-            ([only], _) => self.branch(branches, *only, location),
-            (_, Some(chosen)) => self.branch(branches, attempts[chosen?], location),
-            (_, None) => {
-                let was_choosing = std::mem::replace(&mut self.is_choosing, true);
-                let chosen = self.choose(branches, &attempts, location);
-                self.is_choosing = was_choosing;
-                if value.as_object().is_some() {
-                    self.choices.insert(key, chosen.clone());
-                }
-                chosen.map(|_| ())
-            }
+            [only] => return self.branch(branches, only, location),
+            _ => {}
         }
+        let key = (branches.as_ptr(), value.address());
+        if let Some(chosen) = self.choices.get(&key).cloned() {
+            return self.branch(branches, attempts[chosen?], location);
+        }
+        let was_choosing = std::mem::replace(&mut self.is_choosing, true);
+        let chosen = self.choose(branches, &attempts, location);
+        self.is_choosing = was_choosing;
+        let may_be_written_again = was_choosing || self.is_default;
+        if value.is_object() && may_be_written_again {
+            self.choices.insert(key, chosen.clone());
+        }
+        chosen.map(|_| ())
     }
 
     fn branch(
@@ -402,7 +430,7 @@ impl<'a> Writer<'a> {
                 // A branch that the value names is taken whenever it fits.
                 Ok(())
                     if self.change == 0
-                        || attempts.last().is_some_and(|last| !std::ptr::eq(last.1, attempt.1)) =>
+                        || attempts.last().is_some_and(|last| last.1.address() != attempt.1.address()) =>
                 {
                     self.change = self.change.saturating_add(before);
                     return Ok(number);
@@ -427,82 +455,91 @@ impl<'a> Writer<'a> {
     }
 
     /// The candidate branches. One that the value names comes first.
-    fn attempts<'v>(&mut self, branches: &[Schema], value: &'v Json) -> Vec<Attempt<'v>> {
+    fn find_attempts<'v>(
+        &mut self,
+        branches: &[Schema],
+        value: JsonRef<'v>,
+        attempts: &mut SmallVec<[Attempt<'v>; 4]>,
+    ) {
         self.budget.spend(branches.len() / ITEMS_PER_STEP);
         let naming = if self.is_default { Naming::Never } else { self.naming };
-        let mut attempts = Vec::new();
-        let single = value.as_object().filter(|object| object.len() == 1 && naming != Naming::Never);
-        if let Some((name, inner)) = single.and_then(Members::first) {
+        if naming != Naming::Never
+            && value.count() == 1
+            && let Some((name, inner)) = value.members().next()
+        {
             let named =
                 branches.iter().enumerate().filter(|(_, branch)| self.document.type_name(branch) == name);
             attempts.extend(named.map(|(index, _)| (index, inner)));
         }
-        if naming != Naming::Always || *value == Json::Null {
-            let plain = branches.iter().enumerate().filter(|(_, branch)| self.may_be(branch, value));
-            attempts.extend(plain.map(|(index, _)| (index, value)));
+        if naming == Naming::Always && !value.is_null() {
+            return;
         }
-        attempts
+        for (index, branch) in branches.iter().enumerate() {
+            if self.may_be(branch, value) {
+                attempts.push((index, value));
+            }
+        }
     }
 
-    fn symbol(&mut self, symbols: &[String], value: &Json) -> Option<usize> {
-        let value = value.as_str()?;
-        let index = symbols.iter().position(|symbol| symbol == value);
-        self.budget.spend(index.unwrap_or(symbols.len()) / ITEMS_PER_STEP / 4);
-        index
+    fn symbol(named: &Named, value: JsonRef<'_>) -> Option<usize> {
+        named.positions.get(value.as_str()?).copied()
     }
 
     /// Whether the JSON type of `value` suits a branch, so that an error can name what is wrong inside it.
-    fn may_be(&mut self, branch: &Schema, value: &Json) -> bool {
-        match (&branch.shape, value) {
-            (Shape::Null, Json::Null)
-            | (Shape::Boolean, Json::Bool(_))
-            | (Shape::Int | Shape::Long | Shape::Float | Shape::Double, Json::Number(_))
-            | (Shape::Bytes | Shape::String, Json::String(_))
-            | (Shape::Array(_), Json::Array(_))
-            | (Shape::Map(_), Json::Object(_)) => true,
-            (Shape::Int | Shape::Long, Json::String(_)) => {
-                Temporal::of(&branch.properties, branch.shape == Shape::Long).is_some()
+    fn may_be(&self, branch: &Schema, value: JsonRef<'_>) -> bool {
+        match (&branch.shape, value.token()) {
+            (Shape::Null, Token::Null)
+            | (Shape::Boolean, Token::Bool(_))
+            | (Shape::Int | Shape::Long | Shape::Float | Shape::Double, Token::Number(_))
+            | (Shape::Bytes | Shape::String, Token::String(_))
+            | (Shape::Array(_), Token::Array { .. })
+            | (Shape::Map(_), Token::Object { .. }) => true,
+            (Shape::Int | Shape::Long, Token::String(_)) => {
+                matches!(branch.logical, Some(Logical::Temporal(_)))
             }
-            (Shape::Float | Shape::Double, Json::String(text)) => is_non_finite(text),
-            (Shape::Bytes, Json::Number(_)) => {
-                DecimalType::of(&branch.properties).is_some() || logical::is_big_decimal(&branch.properties)
+            (Shape::Float | Shape::Double, Token::String(text)) => is_non_finite(text),
+            (Shape::Bytes, Token::Number(_)) => {
+                matches!(branch.logical, Some(Logical::Decimal(_) | Logical::BigDecimal))
             }
             (Shape::Named(at), _) => match &self.document.types[*at].body {
-                Body::Record { .. } => value.as_object().is_some(),
-                Body::Enum { symbols, .. } => self.symbol(symbols, value).is_some(),
-                Body::Fixed { .. } => matches!(value, Json::String(_) | Json::Number(_)),
+                Body::Record { .. } => value.is_object(),
+                Body::Enum { .. } => Self::symbol(&self.document.types[*at], value).is_some(),
+                Body::Fixed { .. } => matches!(value.token(), Token::String(_) | Token::Number(_)),
             },
             _ => false,
         }
     }
 
-    fn named(&mut self, at: usize, value: &Json, location: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn named(&mut self, at: usize, value: JsonRef<'_>, location: &ValuePath<'_>) -> Result<(), Unwritable> {
         let named = &self.document.types[at];
-        let written = match (&named.body, value) {
-            (Body::Record { fields, .. }, Json::Object(values)) => {
-                return self.record(fields, values, location);
+        let written = match (&named.body, value.token()) {
+            (Body::Record { fields, .. }, Token::Object { .. }) => {
+                return self.record(fields, value, location);
             }
             (Body::Record { .. }, _) => Err(format!("an object ({})", named.name)),
             (Body::Enum { symbols, .. }, _) => {
                 let expected = || format!("one of {}", listed(symbols.iter().map(String::as_str), ", "));
-                self.symbol(symbols, value).map(|index| self.count(index)).ok_or_else(expected)
+                Self::symbol(named, value).map(|index| self.count(index)).ok_or_else(expected)
             }
             (Body::Fixed { size }, _) => self.fixed(named, *size, value),
         };
-        written.map_err(|expected| misfit(&expected, value, location))
+        written.map_err(|expected| self.misfit(&expected, value, location))
     }
 
     fn record(
         &mut self,
         fields: &[Field],
-        values: &Members,
+        values: JsonRef<'_>,
         location: &ValuePath<'_>,
     ) -> Result<(), Unwritable> {
         let mut given = 0;
+        // Members in the order of the fields need no search.
+        let mut in_order = values.members().peekable();
         for field in fields {
             let here = ValuePath::Field(location, &field.name);
             self.budget.spend(field.name.len() / ITEMS_PER_STEP / ITEMS_PER_STEP);
-            match (values.get(&field.name), &field.default) {
+            let next = in_order.next_if(|(name, _)| *name == field.name).map(|(_, value)| value);
+            match (next.or_else(|| values.get(&field.name)), &field.default_tape) {
                 (Some(value), _) => {
                     given += 1;
                     self.value(&field.schema, value, &here)?;
@@ -510,7 +547,7 @@ impl<'a> Writer<'a> {
                 (None, Some(default)) => {
                     self.changed(|| RESPELLED);
                     let was_default = std::mem::replace(&mut self.is_default, true);
-                    let written = self.value(&field.schema, default, &here);
+                    let written = self.value(&field.schema, default.root(), &here);
                     self.is_default = was_default;
                     written.map_err(|mut error| {
                         if !was_default && self.beyond_limit.is_none() {
@@ -520,33 +557,50 @@ impl<'a> Writer<'a> {
                     })?;
                 }
                 (None, None) => {
-                    self.budget.spend(values.len() / ITEMS_PER_STEP);
-                    return Err(Unwritable::new(here.to_string(), absence(field, fields, values)));
+                    self.budget.spend(values.count() / ITEMS_PER_STEP);
+                    return Err(self.error(&here, || absence(field, fields, values)));
                 }
             }
         }
-        if given == values.len() {
+        if given == values.count() {
             return Ok(());
         }
-        let known: HashSet<_> = fields.iter().map(|field| &field.name).collect();
-        match values.keys().find(|name| !known.contains(name)) {
-            Some(name) => {
-                let here = ValuePath::Field(location, name).to_string();
-                Err(Unwritable::new(here, "the schema has no such field".to_owned()))
+        if self.errors == Errors::Blank {
+            return Err(self.error(location, String::new));
+        }
+        let known: HashSet<_> = fields.iter().map(|field| field.name.as_str()).collect();
+        match values.members().find(|(name, _)| !known.contains(name)) {
+            Some((name, _)) => {
+                Err(self
+                    .error(&ValuePath::Field(location, name), || "the schema has no such field".to_owned()))
             }
             None => Ok(()),
         }
     }
 }
 
+/// How much the number `text` changes if it is `stored`.
+fn float_change(text: &str, stored: f64, is_double: bool) -> u64 {
+    // A normal double keeps any number of so few digits.
+    let is_short = is_double && stored.is_normal() && text.len() <= f64::DIGITS as usize;
+    let shortest = || if is_double { format!("{stored:e}") } else { format!("{:e}", stored as f32) };
+    if !is_short && Decimal::parse(&shortest()) != Decimal::parse(text) {
+        if is_double { ROUNDED_TO_DOUBLE } else { ROUNDED_TO_FLOAT }
+    } else if !is_double && text.parse() != Ok(stored) {
+        WIDENED
+    } else {
+        u64::from(!text.contains(['.', 'e', 'E'])) * RESPELLED
+    }
+}
+
 /// Why `field` cannot be written. Another spelling of its name among `values` is the likely cause.
-fn absence(field: &Field, fields: &[Field], values: &Members) -> String {
+fn absence(field: &Field, fields: &[Field], values: JsonRef<'_>) -> String {
     fn letters(name: &str) -> impl Iterator<Item = char> {
         name.chars().filter(|one| one.is_alphanumeric()).flat_map(char::to_lowercase)
     }
     let why = "the field is missing and has no default";
-    match values.keys().find(|name| letters(name).eq(letters(&field.name))) {
-        Some(name) if fields.iter().all(|other| other.name != *name) => {
+    match values.members().map(|(name, _)| name).find(|name| letters(name).eq(letters(&field.name))) {
+        Some(name) if fields.iter().all(|other| other.name != name) => {
             format!(
                 "{why}; the input has {:?}, but names must be spelled as in the schema",
                 crate::beginning(name, 60)
@@ -554,10 +608,6 @@ fn absence(field: &Field, fields: &[Field], values: &Members) -> String {
         }
         _ => why.to_owned(),
     }
-}
-
-fn is_uuid(properties: &Members) -> bool {
-    logical::name(properties) == Some("uuid")
 }
 
 fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>, separator: &str) -> String {

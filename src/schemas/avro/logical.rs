@@ -5,7 +5,8 @@ use jiff::fmt::temporal::Pieces;
 use klamm_json::Decimal;
 use num_bigint::{BigInt, Sign};
 
-use crate::exact::{Json, Members, with_point};
+use super::Shape;
+use crate::exact::{Json, JsonRef, Members, with_point};
 
 /// The maximum length of a decimal, since conversion takes quadratic time. PostgreSQL's `numeric` fits.
 pub(super) const DECIMAL_DIGITS_MAX: usize = 150_000;
@@ -21,8 +22,28 @@ pub(crate) fn name(properties: &Members) -> Option<&str> {
     properties.get("logicalType")?.as_str()
 }
 
+/// The logical types that affect a record.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Logical {
+    Decimal(DecimalType),
+    BigDecimal,
+    Uuid,
+    Temporal(Temporal),
+}
+
+impl Logical {
+    pub(super) fn of(properties: &Members, shape: &Shape) -> Option<Self> {
+        match name(properties)? {
+            "decimal" => DecimalType::of(properties).map(Self::Decimal),
+            "big-decimal" => Some(Self::BigDecimal),
+            "uuid" => Some(Self::Uuid),
+            _ => Temporal::of(properties, *shape == Shape::Long).map(Self::Temporal),
+        }
+    }
+}
+
 /// The logical type `decimal`.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct DecimalType {
     precision: usize,
     pub(super) scale: u32,
@@ -39,10 +60,15 @@ impl DecimalType {
     }
 
     /// The shortest two's complement of the unscaled value. The error says what is expected.
-    pub(super) fn bytes(self, value: &Json) -> Result<Vec<u8>, String> {
+    pub(super) fn bytes(self, value: JsonRef<'_>) -> Result<Vec<u8>, String> {
         let Self { precision, scale } = self;
-        let number =
-            value.as_str().or(value.as_number()).and_then(Decimal::parse).ok_or("a decimal number")?;
+        let text = value.as_str().or(value.as_number()).ok_or("a decimal number")?;
+        if let Some(unscaled) = self.small_unscaled(text) {
+            // One bit is for the sign.
+            let bits = i128::BITS + 1 - (if unscaled < 0 { !unscaled } else { unscaled }).leading_zeros();
+            return Ok(unscaled.to_be_bytes()[size_of::<i128>() - bits.div_ceil(8) as usize..].to_vec());
+        }
+        let number = Decimal::parse(text).ok_or("a decimal number")?;
         if number.fraction_digits() > scale.into() {
             return Err(format!("a decimal with at most {scale} digits after the point"));
         }
@@ -50,6 +76,27 @@ impl DecimalType {
             format!("a decimal with at most {precision} digits, {scale} of them after the point,")
         })?;
         Ok(unscaled.to_signed_bytes_be())
+    }
+
+    /// The unscaled value of a short number without an exponent that fits the type. Most are such, and need no big integer.
+    fn small_unscaled(self, text: &str) -> Option<i128> {
+        let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+        let point = digits.iter().position(|byte| *byte == b'.').unwrap_or(digits.len());
+        let (whole, fraction) = (&digits[..point], digits.get(point + 1..).unwrap_or_default());
+        if whole.is_empty() {
+            return None;
+        }
+        let mut magnitude = 0_u64;
+        for digit in whole.iter().chain(fraction) {
+            magnitude = magnitude.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)?.into())?;
+        }
+        let zeros = self.scale.checked_sub(fraction.len().try_into().ok()?)?;
+        let length = magnitude.checked_ilog10().map_or(0, |power| power + 1 + zeros);
+        if length as usize > self.precision {
+            return None;
+        }
+        let unscaled = i128::from(magnitude).checked_mul(10_i128.checked_pow(zeros)?)?;
+        Some(if text.starts_with('-') { -unscaled } else { unscaled })
     }
 }
 
@@ -83,18 +130,22 @@ pub(super) fn widened(bytes: &[u8], size: usize) -> Option<Vec<u8>> {
     Some(std::iter::repeat_n(sign, missing).chain(bytes.iter().copied()).collect())
 }
 
-/// The bytes of a UUID in the form of RFC 4122.
+/// Whether `text` has the form of RFC 4122.
+pub(super) fn is_uuid(text: &str) -> bool {
+    // Random digits and letters would defeat branch prediction, so all are counted.
+    let digits = || text.bytes().filter(u8::is_ascii_hexdigit).count();
+    text.len() == 36 && [8, 13, 18, 23].iter().all(|at| text.as_bytes()[*at] == b'-') && digits() == 32
+}
+
 pub(super) fn uuid(text: &str) -> Option<[u8; 16]> {
-    let is_in_place = |(at, byte): (usize, u8)| match at {
-        8 | 13 | 18 | 23 => byte == b'-',
-        _ => byte.is_ascii_hexdigit(),
-    };
-    let uuid = Some(text).filter(|text| text.len() == 36 && text.bytes().enumerate().all(is_in_place))?;
-    crate::prefix::guid_of_text(uuid).map(|uuid| uuid.0)
+    if !is_uuid(text) {
+        return None;
+    }
+    crate::prefix::guid_of_text(text).map(|uuid| uuid.0)
 }
 
 /// A logical type that counts units of time. The units are in nanoseconds.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Temporal {
     Date,
     Time { unit: i128 },
@@ -178,6 +229,24 @@ impl Temporal {
                 format!(
                     "a number of {units} or a time without an offset such as \"2024-05-17T09:30:00{fraction}\""
                 )
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exact::Token;
+
+    #[test]
+    fn a_decimal_has_the_same_bytes_with_and_without_an_exponent() {
+        let numbers = "0 -0.00 1.27 1.28 -1.28 -1.29 327.68 -327.68 99.99 100 0.001 1.500 007. 18446744073709551615 18446744073709551616";
+        for (precision, scale) in [(4, 2), (2, 2), (20, 0), (38, 18), (60, 30)] {
+            let bytes =
+                |text: &str| DecimalType { precision, scale }.bytes(Token::String(text.into()).value());
+            for text in numbers.split(' ') {
+                assert_eq!(bytes(text), bytes(&format!("{text}e0")), "{text} with {precision}, {scale}");
             }
         }
     }

@@ -13,8 +13,10 @@ pub mod print;
 #[cfg(test)]
 mod tests;
 
+use logical::Logical;
+
 use crate::VALUE_DEPTH_MAX;
-use crate::exact::{Json, Members};
+use crate::exact::{Json, Members, Tape};
 
 /// The maximum nesting of types, following names.
 const TYPE_DEPTH_MAX: usize = 5_000;
@@ -35,6 +37,7 @@ pub struct Schema {
     pub shape: Shape,
     /// Attributes that Avro does not define, including `logicalType`.
     pub properties: Members,
+    logical: Option<Logical>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -62,6 +65,9 @@ pub struct Named {
     pub doc: Option<String>,
     pub body: Body,
     pub properties: Members,
+    logical: Option<Logical>,
+    /// The positions of an enum's symbols.
+    positions: foldhash::HashMap<String, usize>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -77,6 +83,8 @@ pub struct Field {
     pub doc: Option<String>,
     pub schema: Schema,
     pub default: Option<Json>,
+    /// The default in the form in which records are encoded.
+    default_tape: Option<Tape<'static>>,
     /// `descending` or `ignore`; `None` is ascending.
     pub order: Option<String>,
     pub aliases: Vec<String>,
@@ -86,12 +94,24 @@ pub struct Field {
 impl Schema {
     /// A type without properties.
     pub fn plain(shape: Shape) -> Self {
-        Self { shape, properties: Members::new() }
+        Self::new(shape, Members::new())
+    }
+
+    fn new(shape: Shape, properties: Members) -> Self {
+        Self { logical: Logical::of(&properties, &shape), shape, properties }
     }
 
     /// What it adds to the nesting of a value. A union cannot be a branch of another.
     fn levels(&self) -> usize {
         usize::from(!matches!(self.shape, Shape::Union(_)))
+    }
+}
+
+impl Body {
+    fn symbol_positions(&self) -> foldhash::HashMap<String, usize> {
+        let Self::Enum { symbols, .. } = self else { return foldhash::HashMap::default() };
+        // Of equal symbols, the first counts.
+        symbols.iter().cloned().enumerate().rev().map(|(at, symbol)| (symbol, at)).collect()
     }
 }
 

@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
+use super::logical::Logical;
 use super::print::double;
 use super::{Body, Document, Field, Named, Schema, Shape};
 use crate::budget::Budget;
-use crate::exact::{Json, Members};
+use crate::exact::{Json, Members, Tape};
 use crate::{Invalid, SCHEMA_DEPTH_MAX};
 
 /// The attributes that Avro defines for a type; all others are properties.
@@ -210,14 +211,14 @@ impl Reader {
             "array" => Shape::Array(Box::new(self.part(object, "items", space, path)?)),
             "map" => Shape::Map(Box::new(self.part(object, "values", space, path)?)),
             word => {
-                let mut schema = self.named(word, space, path)?;
-                if !matches!(schema.shape, Shape::Named(_)) {
-                    schema.properties = properties(object, OF_TYPES);
+                let schema = self.named(word, space, path)?;
+                if matches!(schema.shape, Shape::Named(_)) {
+                    return Ok(schema);
                 }
-                return Ok(schema);
+                schema.shape
             }
         };
-        Ok(Schema { shape, properties: properties(object, OF_TYPES) })
+        Ok(Schema::new(shape, properties(object, OF_TYPES)))
     }
 
     fn part(&mut self, object: &Members, key: &str, space: &str, path: &str) -> Result<Schema, Invalid> {
@@ -268,8 +269,10 @@ impl Reader {
         let reserved: Vec<&str> =
             OF_TYPES.iter().copied().chain((kind == "enum").then_some("default")).collect();
         let doc = text(object, "doc").map(str::to_owned);
-        let named =
-            Named { name: name.clone(), aliases, doc, body, properties: properties(object, &reserved) };
+        let properties = properties(object, &reserved);
+        let logical = Logical::of(&properties, &Shape::Named(at));
+        let positions = body.symbol_positions();
+        let named = Named { name: name.clone(), aliases, doc, body, properties, logical, positions };
         match &self.types[at] {
             None => self.types[at] = Some(named),
             Some(first) if is_alike(first, &named) => {}
@@ -297,10 +300,12 @@ impl Reader {
                 return Err(Invalid::new(&path, "\"order\" is ascending, descending or ignore"));
             }
             let schema = self.part(field, "type", space, &path)?;
+            let default = field.get("default").map(|default| field_default(&schema, default));
             fields.push(Field {
                 name: name.to_owned(),
                 doc: text(field, "doc").map(str::to_owned),
-                default: field.get("default").map(|default| field_default(&schema, default)),
+                default_tape: default.as_ref().map(Tape::from),
+                default,
                 schema,
                 order,
                 aliases: distinct(texts(field, "aliases", &path)?),

@@ -3,11 +3,11 @@
 use super::decode::{Form, Options, decode};
 use super::encode::encode;
 use super::parse::parse;
-use crate::exact::Json;
+use crate::exact::Tape;
 
 fn written(schema: &str, value: &str, has_branches: bool) -> Result<Vec<u8>, String> {
-    let value = Json::parse(value.as_bytes(), 10).unwrap();
-    encode(&parse(schema, &[], true).unwrap(), &value, has_branches).map_err(|error| error.to_string())
+    let value = Tape::parse(value.as_bytes(), 10).unwrap();
+    encode(&parse(schema, &[], true).unwrap(), value.root(), has_branches).map_err(|error| error.to_string())
 }
 
 fn read(schema: &str, bytes: &[u8], form: Form) -> Result<String, String> {

@@ -2,12 +2,18 @@
 //! its behavior for the whole program.
 
 mod parse;
+mod tape;
+mod text;
 
 use std::fmt;
 
 use indexmap::IndexMap;
 use klamm_json::Decimal;
 use serde_json::{Number, Value};
+pub(crate) use tape::Token;
+pub use tape::{Items, JsonRef, Members as MembersRef, Tape};
+pub(crate) use text::append_string;
+use text::{Escapes, write_string};
 
 /// The members of an object, in their order.
 pub type Members = IndexMap<String, Json>;
@@ -88,16 +94,6 @@ impl Json {
         sorted
     }
 
-    /// How many values this one consists of; a long string or number counts as several.
-    pub(crate) fn size(&self) -> usize {
-        1 + match self {
-            Self::String(text) | Self::Number(text) => text.len() / 16,
-            Self::Array(items) => items.iter().map(Self::size).sum(),
-            Self::Object(members) => members.values().map(Self::size).sum(),
-            Self::Null | Self::Bool(_) => 0,
-        }
-    }
-
     /// The number of arrays and objects around the innermost value.
     pub(crate) fn depth(&self) -> usize {
         match self {
@@ -107,40 +103,29 @@ impl Json {
         }
     }
 
-    /// The beginning of the value, for a message. Only that much is written, because a failing union branch may be
-    /// tried often.
+    /// The beginning of the value, for a message.
     pub(crate) fn shortened(&self) -> String {
-        const SHOWN: usize = 60;
-        struct Beginning(String);
-        impl fmt::Write for Beginning {
-            fn write_str(&mut self, text: &str) -> fmt::Result {
-                self.0.extend(text.chars().take(SHOWN + 1));
-                if self.0.chars().count() > SHOWN { Err(fmt::Error) } else { Ok(()) }
-            }
-        }
-        let mut beginning = Beginning(String::new());
-        let _ = self.write(&mut beginning, false);
-        crate::beginning(&beginning.0, SHOWN)
+        text::shortened(self)
     }
 
     /// The text of a schema as registries store it, which has upper-case escapes.
     pub fn schema_text(&self) -> String {
         let mut text = String::new();
-        let _ = self.write(&mut text, true);
+        let _ = self.write(&mut text, Escapes::Upper);
         text
     }
 
-    fn write(&self, out: &mut impl fmt::Write, is_upper: bool) -> fmt::Result {
+    fn write(&self, out: &mut impl fmt::Write, escapes: Escapes) -> fmt::Result {
         match self {
             Self::Null => out.write_str("null"),
             Self::Bool(value) => write!(out, "{value}"),
             Self::Number(text) => out.write_str(text),
-            Self::String(text) => write_string(text, out, is_upper),
+            Self::String(text) => write_string(text, out, escapes),
             Self::Array(items) => {
                 out.write_char('[')?;
                 for (index, item) in items.iter().enumerate() {
                     out.write_str(if index > 0 { "," } else { "" })?;
-                    item.write(out, is_upper)?;
+                    item.write(out, escapes)?;
                 }
                 out.write_char(']')
             }
@@ -148,9 +133,9 @@ impl Json {
                 out.write_char('{')?;
                 for (index, (name, part)) in members.iter().enumerate() {
                     out.write_str(if index > 0 { "," } else { "" })?;
-                    write_string(name, out, is_upper)?;
+                    write_string(name, out, escapes)?;
                     out.write_char(':')?;
-                    part.write(out, is_upper)?;
+                    part.write(out, escapes)?;
                 }
                 out.write_char('}')
             }
@@ -161,29 +146,8 @@ impl Json {
 /// The value without white space.
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, false)
+        self.write(f, Escapes::Lower)
     }
-}
-
-fn write_string(text: &str, out: &mut impl fmt::Write, is_upper: bool) -> fmt::Result {
-    out.write_char('"')?;
-    let mut from = 0;
-    for (at, byte) in text.bytes().enumerate().filter(|(_, byte)| matches!(byte, ..0x20 | b'"' | b'\\')) {
-        out.write_str(&text[from..at])?;
-        from = at + 1;
-        match byte {
-            b'"' | b'\\' => write!(out, "\\{}", char::from(byte)),
-            0x08 => out.write_str("\\b"),
-            0x0c => out.write_str("\\f"),
-            b'\n' => out.write_str("\\n"),
-            b'\r' => out.write_str("\\r"),
-            b'\t' => out.write_str("\\t"),
-            _ if is_upper => write!(out, "\\u{byte:04X}"),
-            _ => write!(out, "\\u{byte:04x}"),
-        }?;
-    }
-    out.write_str(&text[from..])?;
-    out.write_char('"')
 }
 
 /// The number of `serde_json` that is nearest to a JSON number.

@@ -1,23 +1,44 @@
-//! Builds values from the tokens of [`klamm_json::scan`]. Of members with the same name, the last counts.
+//! Parses text with the tokens of [`klamm_json::scan`].
+
+use std::borrow::Cow;
 
 use klamm_json::scan::{self, MissingDigit, StringError};
 
-use super::{Json, Members};
+use super::Json;
+use super::tape::{Index, Members, SEARCHED_MEMBERS_MAX, Tape, Token};
+
+/// What is reserved at first: a token for so many bytes of text, up to a limit.
+const BYTES_PER_TOKEN: usize = 4;
+const RESERVED_TOKENS_MAX: usize = 1_024;
+
+impl<'a> Tape<'a> {
+    /// Like [`Json::parse`], but refuses an object that has a name twice, since one of the values would be lost.
+    pub fn parse(text: &'a [u8], depth_max: usize) -> Result<Self, String> {
+        Parser { has_unique_names: true, ..Parser::new(utf8(text)?, depth_max) }.whole()
+    }
+}
 
 impl Json {
-    /// `depth_max` is the maximum nesting of arrays and objects. An error has the line and column.
+    /// `depth_max` is the maximum nesting of arrays and objects. Of members with the same name, the last counts. An error has the line
+    /// and column.
     pub fn parse(text: &[u8], depth_max: usize) -> Result<Self, String> {
-        Parser::new(utf8(text)?, depth_max).whole()
+        Ok(Parser::new(utf8(text)?, depth_max).whole()?.root().to_json())
     }
 
-    /// Like [`Self::parse`], but refuses an object that has a name twice, since one of the values would be lost.
-    pub fn parse_unique(text: &[u8], depth_max: usize) -> Result<Self, String> {
-        Parser { has_unique_names: true, ..Parser::new(utf8(text)?, depth_max) }.whole()
+    /// What [`Self::parse`] reads, as text without white space.
+    pub fn compact(text: &[u8], depth_max: usize) -> Result<String, String> {
+        // Only a tree merges members with the same name.
+        let Ok(tape) = Tape::parse(text, depth_max) else {
+            return Ok(Self::parse(text, depth_max)?.to_string());
+        };
+        let mut compact = String::with_capacity(text.len());
+        tape.root().append_to(&mut compact);
+        Ok(compact)
     }
 
     /// Like [`Self::parse`], but skips `//` and `/* */` comments.
     pub(crate) fn parse_with_comments(text: &str, depth_max: usize) -> Result<Self, String> {
-        Parser { has_comments: true, ..Parser::new(text, depth_max) }.whole()
+        Ok(Parser { has_comments: true, ..Parser::new(text, depth_max) }.whole()?.root().to_json())
     }
 
     /// The line of `text` on which the value at a JSON `pointer` begins, or else the nearest one around it.
@@ -40,9 +61,34 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
     std::str::from_utf8(text).map_err(|error| format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))
 }
 
+/// The names of an object so far.
+#[derive(Default)]
+struct Names {
+    /// Each name sets one bit, so most are known to be new without a search.
+    bits: u64,
+    index: Option<Box<Index>>,
+}
+
+impl Names {
+    /// Returns whether `name` is new. `members` are the tokens of the `count` members before it.
+    #[inline]
+    fn add(&mut self, name: &str, members: &[Token<'_>], count: usize) -> bool {
+        if count >= SEARCHED_MEMBERS_MAX {
+            return self.index.get_or_insert_with(|| Index::of(members)).add(name, members);
+        }
+        let letter = |byte: Option<&u8>| byte.map_or(0, |byte| usize::from(*byte));
+        let mixed = 11 * name.len() + 5 * letter(name.as_bytes().first()) + letter(name.as_bytes().last());
+        let bit = 1 << (mixed % 64);
+        let may_be_known = self.bits & bit != 0;
+        self.bits |= bit;
+        !may_be_known || Members(members).all(|(other, _)| other != name)
+    }
+}
+
 struct Parser<'a> {
     text: &'a str,
     at: usize,
+    tokens: Vec<Token<'a>>,
     depth_max: usize,
     has_comments: bool,
     has_unique_names: bool,
@@ -50,94 +96,115 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str, depth_max: usize) -> Self {
-        Self { text, at: 0, depth_max, has_comments: false, has_unique_names: false }
+        let tokens = Vec::with_capacity((text.len() / BYTES_PER_TOKEN).min(RESERVED_TOKENS_MAX));
+        Self { text, at: 0, tokens, depth_max, has_comments: false, has_unique_names: false }
     }
 
-    fn whole(mut self) -> Result<Json, String> {
-        let value = self.value(0)?;
+    fn whole(mut self) -> Result<Tape<'a>, String> {
+        self.value(0)?;
         match self.next() {
-            None => Ok(value),
+            None => Ok(Tape(self.tokens)),
             Some(_) => Err(self.error("trailing characters")),
         }
     }
 
+    #[cold]
     fn error(&self, what: &str) -> String {
         let before = &self.text[..self.at];
         let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
         format!("{what} at line {} column {column}", before.matches('\n').count() + 1)
     }
 
+    #[cold]
     fn expected(&self, what: &str) -> String {
         match self.rest() {
-            "" => self.error(&format!("the text ends where {what} is expected,")),
+            [] => self.error(&format!("the text ends where {what} is expected,")),
             _ => self.error(&format!("{what} is expected")),
         }
     }
 
-    fn rest(&self) -> &'a str {
-        &self.text[self.at..]
+    #[inline]
+    fn rest(&self) -> &'a [u8] {
+        &self.text.as_bytes()[self.at..]
     }
 
-    /// Moves to where the scanner has `remaining` bytes left, and returns the text up to there.
-    fn advance(&mut self, remaining: usize) -> &'a str {
-        let start = std::mem::replace(&mut self.at, self.text.len() - remaining);
-        &self.text[start..self.at]
+    /// Moves to where the scanner has `remaining` bytes left.
+    #[inline]
+    fn advance(&mut self, remaining: usize) {
+        self.at = self.text.len() - remaining;
     }
 
-    fn take(&mut self, word: &str) -> bool {
-        let is_there = self.rest().starts_with(word);
-        self.at += if is_there { word.len() } else { 0 };
+    /// Moves past `byte`, if it is the next after white space.
+    #[inline]
+    fn take(&mut self, byte: u8) -> bool {
+        let is_there = self.next() == Some(byte);
+        self.at += usize::from(is_there);
         is_there
     }
 
     /// Skips white space and comments, and returns the byte after them.
+    #[inline]
     fn next(&mut self) -> Option<u8> {
+        if let Some(..=b' ' | b'/') = self.text.as_bytes().get(self.at) {
+            self.skip_space();
+        }
+        self.text.as_bytes().get(self.at).copied()
+    }
+
+    fn skip_space(&mut self) {
         loop {
-            self.advance(scan::skip_space(self.rest().as_bytes()).len());
-            match self.has_comments.then(|| self.comment_length()).flatten() {
-                Some(length) => self.at += length,
-                None => return self.rest().bytes().next(),
-            }
+            self.advance(scan::skip_space(self.rest()).len());
+            let Some(length) = self.comment_length() else { return };
+            self.at += length;
         }
     }
 
     fn comment_length(&self) -> Option<usize> {
-        let rest = self.rest();
+        if !self.has_comments {
+            return None;
+        }
+        let rest = &self.text[self.at..];
         if rest.starts_with("//") {
             return Some(rest.find(['\n', '\r']).unwrap_or(rest.len()));
         }
         rest.strip_prefix("/*")?.find("*/").map(|length| length + "/**/".len())
     }
 
-    fn value(&mut self, depth: usize) -> Result<Json, String> {
-        match self.next() {
-            Some(b'[' | b'{') if depth >= self.depth_max => {
-                Err(self
-                    .error(&format!("values are nested deeper than the limit of {} levels", self.depth_max)))
-            }
-            Some(b'[') => self.array(depth + 1),
-            Some(b'{') => self.object(depth + 1),
-            Some(b'"') => self.string().map(Json::String),
-            Some(b'-' | b'0'..=b'9') => self.number(),
+    #[inline(always)]
+    fn value(&mut self, depth: usize) -> Result<(), String> {
+        let token = match self.next() {
+            Some(b'"') => Token::String(self.string()?),
+            Some(b'-' | b'0'..=b'9') => Token::Number(self.number()?.into()),
+            Some(b'[' | b'{') if depth >= self.depth_max => return Err(self.too_deep()),
+            Some(b'[') => return self.array(depth + 1),
+            Some(b'{') => return self.object(depth + 1),
             _ => {
-                let (rest, value) =
-                    scan::literal(self.rest().as_bytes()).ok_or_else(|| self.expected("a value"))?;
+                let (rest, value) = scan::literal(self.rest()).ok_or_else(|| self.expected("a value"))?;
                 self.advance(rest.len());
-                Ok(value.map_or(Json::Null, Json::Bool))
+                value.map_or(Token::Null, Token::Bool)
             }
-        }
+        };
+        self.tokens.push(token);
+        Ok(())
+    }
+
+    #[cold]
+    fn too_deep(&self) -> String {
+        self.error(&format!("values are nested deeper than the limit of {} levels", self.depth_max))
     }
 
     /// Moves past the opening bracket or comma before a part, or past the bracket `end`.
-    fn has_more(&mut self, is_first: bool, end: &str) -> Result<bool, String> {
-        self.at += usize::from(is_first);
-        self.next();
-        if self.take(end) {
-            Ok(false)
-        } else if is_first || self.take(",") {
+    #[inline(always)]
+    fn has_more(&mut self, is_first: bool, end: u8) -> Result<bool, String> {
+        if is_first {
+            self.at += 1;
+            Ok(!self.take(end))
+        } else if self.take(b',') {
             Ok(true)
+        } else if self.take(end) {
+            Ok(false)
         } else {
-            Err(self.expected(&format!("',' or '{end}'")))
+            Err(self.expected(&format!("',' or '{}'", char::from(end))))
         }
     }
 
@@ -149,13 +216,12 @@ impl<'a> Parser<'a> {
             _ => return Ok(false),
         };
         let mut index = 0_usize;
-        while self.has_more(index == 0, if is_object { "}" } else { "]" })? {
-            let mut name = index.to_string();
+        while self.has_more(index == 0, if is_object { b'}' } else { b']' })? {
+            let mut name = Cow::Owned(index.to_string());
             if is_object {
                 self.next();
                 name = self.string()?;
-                self.next();
-                self.take(":");
+                self.take(b':');
             }
             if name == step {
                 return Ok(true);
@@ -166,55 +232,77 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
-    fn array(&mut self, depth: usize) -> Result<Json, String> {
-        let mut items = Vec::new();
-        while self.has_more(items.is_empty(), "]")? {
-            items.push(self.value(depth)?);
+    fn array(&mut self, depth: usize) -> Result<(), String> {
+        self.tokens.push(Token::Null);
+        let first = self.tokens.len();
+        let mut count = 0;
+        while self.has_more(count == 0, b']')? {
+            self.value(depth)?;
+            count += 1;
         }
-        Ok(Json::Array(items))
+        self.tokens[first - 1] = Token::Array { count, tokens: self.tokens.len() - first };
+        Ok(())
     }
 
-    fn object(&mut self, depth: usize) -> Result<Json, String> {
-        let mut members = Members::new();
-        while self.has_more(members.is_empty(), "}")? {
+    fn object(&mut self, depth: usize) -> Result<(), String> {
+        self.tokens.push(Token::Null);
+        let first = self.tokens.len();
+        let mut names = Names::default();
+        let mut count = 0;
+        while self.has_more(count == 0, b'}')? {
             if self.next() != Some(b'"') {
                 return Err(self.expected("a name in double quotes"));
             }
             let name = self.string()?;
-            if self.has_unique_names && members.contains_key(&name) {
+            if self.has_unique_names && !names.add(&name, &self.tokens[first..], count) {
                 return Err(self.error(&format!("the name {:?} is repeated", crate::beginning(&name, 60))));
             }
-            self.next();
-            if !self.take(":") {
+            self.tokens.push(Token::String(name));
+            if !self.take(b':') {
                 return Err(self.expected("':'"));
             }
-            members.insert(name, self.value(depth)?);
+            self.value(depth)?;
+            count += 1;
         }
-        Ok(Json::Object(members))
+        self.tokens[first - 1] =
+            Token::Object { count, tokens: self.tokens.len() - first, index: names.index };
+        Ok(())
     }
 
-    fn string(&mut self) -> Result<String, String> {
-        let (rest, has_escapes) = scan::string(&self.rest().as_bytes()[1..]).map_err(|error| {
+    #[inline(always)]
+    fn string(&mut self) -> Result<Cow<'a, str>, String> {
+        let (rest, has_escapes) = scan::string(&self.rest()[1..]).map_err(|error| {
             self.error(match error {
                 StringError::Unterminated => "a string without an end",
                 StringError::ControlCharacter => "a string with an unescaped control character",
                 StringError::InvalidEscape => "a string with an invalid escape",
             })
         })?;
-        if has_escapes {
-            let quoted = &self.rest().as_bytes()[..self.rest().len() - rest.len()];
-            let text = scan::unescape(quoted).and_then(|text| String::from_utf8(text).ok());
-            let text = text.ok_or_else(|| self.error("a string with half a surrogate pair"))?;
-            self.advance(rest.len());
-            return Ok(text);
-        }
-        let quoted = self.advance(rest.len());
-        Ok(quoted[1..quoted.len() - 1].to_owned())
+        let end = self.text.len() - rest.len();
+        let text = if has_escapes {
+            Cow::Owned(self.unescaped(end)?)
+        } else {
+            Cow::Borrowed(&self.text[self.at + 1..end - 1])
+        };
+        self.at = end;
+        Ok(text)
     }
 
-    fn number(&mut self) -> Result<Json, String> {
-        match scan::number(self.rest().as_bytes()) {
-            Ok(rest) => Ok(Json::Number(self.advance(rest.len()).to_owned())),
+    /// The string from here to `end`.
+    fn unescaped(&self, end: usize) -> Result<String, String> {
+        let text =
+            scan::unescape(&self.text.as_bytes()[self.at..end]).and_then(|text| String::from_utf8(text).ok());
+        text.ok_or_else(|| self.error("a string with half a surrogate pair"))
+    }
+
+    #[inline(always)]
+    fn number(&mut self) -> Result<&'a str, String> {
+        let start = self.at;
+        match scan::number(self.rest()) {
+            Ok(rest) => {
+                self.advance(rest.len());
+                Ok(&self.text[start..self.at])
+            }
             Err(MissingDigit { remaining }) => {
                 self.advance(remaining);
                 Err(self.expected("a digit"))
@@ -245,6 +333,8 @@ mod tests {
             for new in ["", ",", "0", "\"", "\\", "]", "}", ".", "-", " ", "\n", "/", "é"] {
                 let changed = [&text[..at], new, &text[at + old.len_utf8()..]].concat();
                 let own = Json::parse(changed.as_bytes(), 10).ok().map(|json| json.to_value());
+                let compact = Json::compact(changed.as_bytes(), 10);
+                assert_eq!(compact, Json::parse(changed.as_bytes(), 10).map(|json| json.to_string()));
                 assert_eq!(own, serde_json::from_str::<Value>(&changed).ok(), "{changed}");
             }
         }

@@ -1,4 +1,4 @@
-//! Presents a [`Json`] to the validator library, so that it validates a record's numbers as they are written.
+//! Presents a [`JsonRef`] to the validator library, so that it validates a record's numbers as they are written.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -8,7 +8,7 @@ use jsonschema::json::{self, JsonNumber, Node, NodeIdentity};
 use klamm_json::Decimal;
 use serde_json::{Number, Value};
 
-use crate::exact::{Json, Members};
+use crate::exact::{Items, Json, JsonRef, MembersRef, Token};
 
 /// A text that two values share if JSON Schema considers them equal.
 pub(super) fn comparable(value: &Json) -> String {
@@ -24,7 +24,7 @@ pub(super) fn comparable(value: &Json) -> String {
 pub(super) struct Exact;
 
 impl json::Json for Exact {
-    type Node<'a> = &'a Json;
+    type Node<'a> = JsonRef<'a>;
     type PreparedKey = String;
     type StringBuffer = ();
 
@@ -34,57 +34,57 @@ impl json::Json for Exact {
         key.to_owned()
     }
 
-    fn with_string_node<T>((): &mut (), text: &str, work: impl FnOnce(&Json) -> T) -> T {
-        work(&text.into())
+    fn with_string_node<T>((): &mut (), text: &str, work: impl FnOnce(JsonRef<'_>) -> T) -> T {
+        work(Token::String(text.into()).value())
     }
 }
 
-impl<'a> Node<'a, Exact> for &'a Json {
-    type Object = &'a Members;
-    type Array = &'a [Json];
+impl<'a> Node<'a, Exact> for JsonRef<'a> {
+    type Object = Self;
+    type Array = Self;
     type Number = Digits<'a>;
 
-    fn as_object(&self) -> Option<&'a Members> {
-        Json::as_object(self)
+    fn as_object(&self) -> Option<Self> {
+        self.is_object().then_some(*self)
     }
 
-    fn as_array(&self) -> Option<&'a [Json]> {
-        Json::as_array(self)
+    fn as_array(&self) -> Option<Self> {
+        self.is_array().then_some(*self)
     }
 
     fn as_string(&self) -> Option<Cow<'a, str>> {
-        Json::as_str(self).map(Cow::Borrowed)
+        self.as_str().map(Cow::Borrowed)
     }
 
     fn as_number(&self) -> Option<Digits<'a>> {
-        Json::as_number(self).map(Digits)
+        JsonRef::as_number(*self).map(Digits)
     }
 
     fn as_boolean(&self) -> Option<bool> {
-        if let Json::Bool(value) = self { Some(*value) } else { None }
+        if let Token::Bool(value) = self.token() { Some(*value) } else { None }
     }
 
     fn is_null(&self) -> bool {
-        matches!(self, Json::Null)
+        JsonRef::is_null(*self)
     }
 
     fn json_type(&self) -> JsonType {
-        match self {
-            Json::Null => JsonType::Null,
-            Json::Bool(_) => JsonType::Boolean,
-            Json::Number(_) => JsonType::Number,
-            Json::String(_) => JsonType::String,
-            Json::Array(_) => JsonType::Array,
-            Json::Object(_) => JsonType::Object,
+        match self.token() {
+            Token::Null => JsonType::Null,
+            Token::Bool(_) => JsonType::Boolean,
+            Token::Number(_) => JsonType::Number,
+            Token::String(_) => JsonType::String,
+            Token::Array { .. } => JsonType::Array,
+            Token::Object { .. } => JsonType::Object,
         }
     }
 
     fn to_value(&self) -> Cow<'a, Value> {
-        Cow::Owned(Json::to_value(self))
+        Cow::Owned(self.to_json().to_value())
     }
 
     fn identity(&self) -> Option<NodeIdentity> {
-        Some(NodeIdentity::new(std::ptr::from_ref::<Json>(self).addr()))
+        Some(NodeIdentity::new(self.address()))
     }
 }
 
@@ -112,42 +112,43 @@ impl JsonNumber for Digits<'_> {
     }
 
     fn is_integer(&self) -> bool {
-        Decimal::parse(self.0).is_some_and(|number| number.is_integer())
+        self.0.bytes().all(|byte| byte.is_ascii_digit())
+            || Decimal::parse(self.0).is_some_and(|number| number.is_integer())
     }
 }
 
-impl<'a> json::Object<'a, Exact> for &'a Members {
-    type Node = &'a Json;
-    type MemberName = &'a String;
-    type MembersIter = indexmap::map::Iter<'a, String, Json>;
+impl<'a> json::Object<'a, Exact> for JsonRef<'a> {
+    type Node = Self;
+    type MemberName = &'a str;
+    type MembersIter = MembersRef<'a>;
 
     fn len(&self) -> usize {
-        Members::len(self)
+        self.count()
     }
 
-    fn get(&self, key: &String) -> Option<&'a Json> {
-        Members::get(self, key)
+    fn get(&self, key: &String) -> Option<Self> {
+        JsonRef::get(*self, key)
     }
 
-    fn members(&self) -> Self::MembersIter {
-        Members::iter(self)
+    fn members(&self) -> MembersRef<'a> {
+        JsonRef::members(*self)
     }
 }
 
-impl<'a> json::Array<'a, Exact> for &'a [Json] {
-    type Node = &'a Json;
-    type ElementsIter = std::slice::Iter<'a, Json>;
+impl<'a> json::Array<'a, Exact> for JsonRef<'a> {
+    type Node = Self;
+    type ElementsIter = Items<'a>;
 
     fn len(&self) -> usize {
-        <[Json]>::len(self)
+        self.count()
     }
 
-    fn elements(&self) -> Self::ElementsIter {
-        <[Json]>::iter(self)
+    fn elements(&self) -> Items<'a> {
+        self.items()
     }
 
     fn is_unique(&self) -> bool {
         let mut seen = HashSet::new();
-        self.iter().all(|item| seen.insert(comparable(item)))
+        self.items().all(|item| seen.insert(comparable(&item.to_json())))
     }
 }

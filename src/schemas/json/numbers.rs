@@ -7,7 +7,7 @@ use klamm_json::Decimal;
 
 use super::instance::{Exact, comparable};
 use crate::SCHEMA_DEPTH_MAX;
-use crate::exact::{Json, Members};
+use crate::exact::{Json, JsonRef, Members};
 
 /// The keyword whose value is the text of an object with the extracted keywords.
 pub(super) const KEYWORD: &str = "x-exact-numbers";
@@ -77,23 +77,23 @@ impl Rules {
         Self(super::members(Some(&keywords)).filter_map(rule).collect())
     }
 
-    fn broken(&self, value: &Json) -> Option<&str> {
+    fn broken(&self, value: JsonRef<'_>) -> Option<&str> {
         let number = value.as_decimal();
         let passes = |rule: &Rule| match rule {
             Rule::Number(test, other) => number.as_ref().is_none_or(|number| test(number, other)),
-            Rule::Values(values) => values.contains(&comparable(value)),
+            Rule::Values(values) => values.contains(&comparable(&value.to_json())),
         };
         self.0.iter().find(|(rule, _)| !passes(rule)).map(|(_, words)| words.as_str())
     }
 }
 
 impl<'i> Keyword<'i, Exact> for Rules {
-    fn validate(&self, value: &'i Json) -> Result<(), ValidationError<'i>> {
+    fn validate(&self, value: JsonRef<'i>) -> Result<(), ValidationError<'i>> {
         self.broken(value)
             .map_or(Ok(()), |words| Err(ValidationError::custom(format!("{} {words}", value.shortened()))))
     }
 
-    fn is_valid(&self, value: &'i Json) -> bool {
+    fn is_valid(&self, value: JsonRef<'i>) -> bool {
         self.broken(value).is_none()
     }
 }

@@ -1,13 +1,13 @@
 //! Which schemas are accepted, their stored text, and the validation of records.
 
 use super::{Document, Validator};
-use crate::exact::Json;
+use crate::exact::Tape;
 
 const DRAFT_4: &str = r#""$schema":"http://json-schema.org/draft-04/schema#""#;
 
 fn check(schema: &str, references: &[(&str, &str)], record: &str) -> Result<(), String> {
     let validator = Validator::of(&Document::parse(schema, references, true).unwrap()).unwrap();
-    validator.check(&Json::parse(record.as_bytes(), 10).unwrap()).map_err(|error| error.to_string())
+    validator.check(Tape::parse(record.as_bytes(), 10).unwrap().root()).map_err(|error| error.to_string())
 }
 
 #[test]

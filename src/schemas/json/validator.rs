@@ -11,7 +11,7 @@ use super::instance::Exact;
 use super::numbers::{self, Rules};
 use super::references::BASE;
 use super::{Document, draft_of, linking, standard};
-use crate::exact::Json;
+use crate::exact::JsonRef;
 use crate::{Invalid, MESSAGE_CHARACTERS_MAX, Unwritable};
 
 /// The maximum nesting of schemas applied to a record and its members.
@@ -82,16 +82,16 @@ impl Validator {
     }
 
     /// Whether [`Self::check`] of this value needs [`crate::STACK_BYTES`].
-    pub fn needs_deep_stack(&self, value: &Json) -> bool {
+    pub fn needs_deep_stack(&self, value: JsonRef<'_>) -> bool {
         self.chain * (1 + value.depth()) > SHALLOW_LEVELS_MAX
     }
 
     /// Faster than [`Self::check`], but without its limits on depth.
-    pub fn is_valid(&self, value: &Json) -> bool {
+    pub fn is_valid(&self, value: JsonRef<'_>) -> bool {
         self.compiled.is_valid(value)
     }
 
-    pub fn check(&self, value: &Json) -> Result<(), Unwritable> {
+    pub fn check(&self, value: JsonRef<'_>) -> Result<(), Unwritable> {
         let depth = 1 + value.depth();
         if self.chain * depth > LEVELS_MAX {
             let why = format!(
@@ -104,7 +104,7 @@ impl Validator {
             return Ok(());
         }
         let steps_max = (EXPLAINING_STEPS.0 + 10 * value.size()).min(EXPLAINING_STEPS.1);
-        if !self.graph.has_few_paths(&value.to_value(), steps_max) {
+        if !self.graph.has_few_paths(&value.to_json().to_value(), steps_max) {
             let why = format!(
                 "the record does not fit the schema; finding the place would pass the limit of {steps_max} steps"
             );

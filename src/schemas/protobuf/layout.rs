@@ -1,14 +1,17 @@
 //! The fields of a message with their types resolved, as records and comparisons need them. A layout is computed when
 //! it is first used.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
+use foldhash::HashMap;
 use klamm_types::Order as _;
 
 use super::symbols::{Id, Symbols};
 use super::tree::{
     Constant, Field, Label, NUMBER_MAX, NamedOption, Syntax, Type, camel_case, scalar, text_of, value_of,
 };
+use crate::avro::decode::VARIABLE_SCALE_DECIMAL;
+use crate::exact::append_string;
 
 /// The key for the fields that JSON cannot show by their names, as they are in the record.
 pub(super) const UNKNOWN: &str = "@unknown";
@@ -27,8 +30,63 @@ pub(super) struct Layout {
     pub(super) by_name: HashMap<String, usize>,
     pub(super) oneofs: Vec<String>,
     pub(super) required: Vec<usize>,
+    /// The members for which [`Member::has_default`] holds.
+    pub(super) with_default: Vec<usize>,
+    pub(super) special: Option<Special>,
+    pub(super) decimal: Option<DecimalMessage>,
     /// Why no record can have this message.
     pub(super) error: Option<String>,
+}
+
+/// The types that have a special form in Protobuf's JSON mapping.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Special {
+    Any,
+    Duration,
+    FieldMask,
+    List,
+    Struct,
+    Timestamp,
+    Value,
+    Wrapper,
+}
+
+impl Special {
+    fn of(symbols: &Symbols, id: Id) -> Option<Self> {
+        Some(match symbols.well_known_name(id)? {
+            "Any" => Self::Any,
+            "Duration" => Self::Duration,
+            "FieldMask" => Self::FieldMask,
+            "ListValue" => Self::List,
+            "Struct" => Self::Struct,
+            "Timestamp" => Self::Timestamp,
+            "Value" => Self::Value,
+            "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value" | "Int64Value"
+            | "StringValue" | "UInt32Value" | "UInt64Value" => Self::Wrapper,
+            _ => return None,
+        })
+    }
+}
+
+/// The types that filters see as numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DecimalMessage {
+    /// `confluent.type.Decimal` or `google.type.Decimal`.
+    Standard,
+    /// Kafka Connect declares Debezium's type within each schema, so only its last name is known.
+    VariableScale,
+}
+
+impl DecimalMessage {
+    fn of(symbols: &Symbols, id: Id) -> Option<Self> {
+        let is_standard =
+            || ["confluent.type.Decimal", "google.type.Decimal"].contains(&symbols.full_name(id).as_str());
+        match symbols[id].message.as_ref()?.name.as_str() {
+            "Decimal" if is_standard() => Some(Self::Standard),
+            VARIABLE_SCALE_DECIMAL => Some(Self::VariableScale),
+            _ => None,
+        }
+    }
 }
 
 /// A field or an extension.
@@ -36,6 +94,8 @@ pub(super) struct Layout {
 pub(super) struct Member {
     pub(super) name: String,
     pub(super) json_name: String,
+    /// The JSON name as it is printed, in quotes and with a colon.
+    pub(super) printed_name: String,
     pub(super) number: i32,
     /// As written.
     pub(super) label: Option<Label>,
@@ -70,6 +130,11 @@ impl Member {
         self.is_message() && self.target.is_none()
     }
 
+    /// Whether it is printed even if a record lacks it.
+    pub(super) fn has_default(&self) -> bool {
+        !(self.has_presence || self.is_extension || self.is_undefined())
+    }
+
     pub(super) fn is_packable(&self) -> bool {
         self.is_list() && !self.is_message() && !matches!(self.kind, Type::String | Type::Bytes)
     }
@@ -80,12 +145,15 @@ pub(super) struct EnumLayout {
     /// Of aliases, the first.
     pub(super) names: HashMap<i32, String>,
     pub(super) numbers: HashMap<String, i32>,
+    /// Whether it is `google.protobuf.NullValue`.
+    pub(super) is_null: bool,
 }
 
 impl Symbols {
     pub(super) fn enum_layout(&self, id: Id) -> &EnumLayout {
         self[id].enum_layout.get_or_init(|| {
-            let mut layout = EnumLayout::default();
+            let is_null = self.well_known_name(id) == Some("NullValue");
+            let mut layout = EnumLayout { is_null, ..EnumLayout::default() };
             for value in self[id].enumeration.iter().flat_map(|one| &one.values) {
                 // A name that is taken would be read back as another number.
                 if *layout.numbers.entry(value.name.clone()).or_insert(value.number) == value.number {
@@ -113,7 +181,8 @@ impl Symbols {
                 .extend(extensions.filter(|member| is_legal(member.number) && numbers.insert(member.number)));
             members.order_by_key(|member| (member.is_extension, member.number));
             let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone()).collect();
-            let mut layout = Layout { members, oneofs, ..Layout::default() };
+            let (special, decimal) = (Special::of(self, id), DecimalMessage::of(self, id));
+            let mut layout = Layout { members, oneofs, special, decimal, ..Layout::default() };
             let error =
                 layout.index().or_else(|| self[id].is_ambiguous.then(|| "is defined twice".to_owned()));
             layout.error = error.map(|error| format!("the message {} {error}", self.full_name(id)));
@@ -167,6 +236,7 @@ impl Symbols {
             name: field.name.clone(),
             json_name: text_of(&field.options, "json_name")
                 .map_or_else(|| camel_case(&field.name), str::to_owned),
+            printed_name: String::new(),
             number: field.number,
             label: field.label,
             key,
@@ -225,7 +295,7 @@ fn is_legal(number: i32) -> bool {
 impl Layout {
     /// Fills the indexes, and returns what is wrong with the fields.
     fn index(&mut self) -> Option<String> {
-        let mut uses: HashMap<String, usize> = HashMap::new();
+        let mut uses: HashMap<String, usize> = HashMap::default();
         for member in &self.members {
             *uses.entry(member.json_name.clone()).or_default() += 1;
         }
@@ -234,6 +304,11 @@ impl Layout {
             // Fields such as `a_b` and `aB` would overwrite each other, or the keys that are no fields.
             if uses.get(&member.json_name) != Some(&1) || OWN_KEYS.contains(&member.json_name.as_str()) {
                 member.json_name.clone_from(&member.name);
+            }
+            append_string(&member.json_name, &mut member.printed_name);
+            member.printed_name.push(':');
+            if member.has_default() {
+                self.with_default.push(at);
             }
             if self.by_name.insert(member.json_name.clone(), at).is_some() {
                 error = Some(format!("has two fields named {}", member.name));

@@ -6,11 +6,11 @@ mod fingerprint;
 pub use fingerprint::fingerprint;
 use serde::Serialize;
 
-use super::logical::{self, DECIMAL_BYTES_MAX, DECIMAL_DIGITS_MAX, DecimalType};
+use super::logical::{self, DECIMAL_BYTES_MAX, DECIMAL_DIGITS_MAX, DecimalType, Logical};
 use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unreadable;
 use crate::budget::Budget;
-use crate::exact::{Members, with_point};
+use crate::exact::with_point;
 
 /// What a value takes in memory once a query has parsed it, without its name.
 const VALUE_BYTES: usize = 64;
@@ -61,7 +61,7 @@ pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<De
     let mut reader = Reader::new(document, bytes, options.form);
     if document.root.shape == Shape::Bytes && !options.has_bytes_length {
         reader.rest = &[];
-        reader.binary(&document.root.properties, bytes)?;
+        reader.binary(document.root.logical, bytes)?;
     } else {
         reader.value(&document.root)?;
     }
@@ -233,8 +233,8 @@ impl<'a> Reader<'a> {
     }
 
     /// The value of a `bytes` or `fixed`.
-    fn binary(&mut self, properties: &Members, bytes: &[u8]) -> Result<(), Unreadable> {
-        if let Some(DecimalType { scale, .. }) = DecimalType::of(properties) {
+    fn binary(&mut self, logical: Option<Logical>, bytes: &[u8]) -> Result<(), Unreadable> {
+        if let Some(Logical::Decimal(DecimalType { scale, .. })) = logical {
             self.has_decimals = true;
             let text = self.decimal(bytes, scale)?;
             if self.form.has_numeric_decimals() {
@@ -244,7 +244,7 @@ impl<'a> Reader<'a> {
             }
             return Ok(());
         }
-        if logical::is_big_decimal(properties) {
+        if logical == Some(Logical::BigDecimal) {
             self.has_decimals = true;
             if self.form.has_numeric_decimals()
                 && let Some(text) = self.big_decimal(bytes)
@@ -311,7 +311,7 @@ impl<'a> Reader<'a> {
             Shape::Int | Shape::Long => self.long().map(|value| self.write(value))?,
             Shape::Float => self.array().map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
             Shape::Double => self.array().map(|bytes| self.float(f64::from_le_bytes(bytes)))?,
-            Shape::Bytes => self.bytes().and_then(|bytes| self.binary(&schema.properties, bytes))?,
+            Shape::Bytes => self.bytes().and_then(|bytes| self.binary(schema.logical, bytes))?,
             Shape::String => self.string()?,
             Shape::Array(items) => self.blocks(*b"[]", |reader| reader.value(items))?,
             Shape::Map(values) => self.blocks(*b"{}", |reader| {
@@ -373,7 +373,7 @@ impl<'a> Reader<'a> {
                 self.write(symbol);
             }
             Body::Fixed { size } => {
-                self.take(*size).and_then(|bytes| self.binary(&named.properties, bytes))?;
+                self.take(*size).and_then(|bytes| self.binary(named.logical, bytes))?;
             }
         }
         Ok(())

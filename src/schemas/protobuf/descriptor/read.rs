@@ -46,7 +46,8 @@ pub(in crate::protobuf) fn read(bytes: &[u8]) -> Result<(File, Vec<String>), Str
         symbols.find_message("google.protobuf.FileDescriptorProto").ok_or("descriptor.proto is missing")?;
     let bytes = record::without_field(bytes, SOURCE_INFO_FIELD);
     let decoded = record::decode(record::Message { symbols, id }, &bytes, Form::Plain);
-    let descriptor = decoded.map_err(|error| error.to_string())?.value;
+    let json = decoded.map_err(|error| error.to_string())?.json;
+    let descriptor = Json::parse(json.as_bytes(), crate::SCHEMA_DEPTH_MAX)?;
     let syntax = Syntax::of_name(text(&descriptor, "syntax"));
     let reader = Reader { is_proto3: syntax == Some(Syntax::Proto3) };
     let mut file = File {

@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use crate::exact::Json;
+use crate::exact::Token;
 use crate::protobuf::layout::Member;
 use crate::protobuf::record::{Writer, scalar_bytes};
 use crate::protobuf::source::integer;
@@ -277,7 +277,7 @@ impl Scope<'_> {
             ),
             (Some(id), Constant::Word(name)) => {
                 let number = self.symbols.enum_layout(id).numbers.get(name)?;
-                scalar_bytes(Type::Enum, &Json::Number(number.to_string())).ok()
+                scalar_bytes(Type::Enum, &Token::Number(number.to_string().into())).ok()
             }
             _ => constant_bytes(member.kind, value),
         }
@@ -295,9 +295,9 @@ fn constant_bytes(kind: Type, value: &Constant) -> Option<Vec<u8>> {
                 .collect::<Option<_>>()
                 .or_else(|| Some(text.into()));
         }
-        Type::String => text.into(),
-        Type::Bool => Json::Bool(text.to_ascii_lowercase().parse().ok()?),
-        _ => Json::Number(integer(text).map_or_else(|| text.to_owned(), |number| number.to_string())),
+        Type::String => Token::String(text.into()),
+        Type::Bool => Token::Bool(text.to_ascii_lowercase().parse().ok()?),
+        _ => Token::Number(integer(text).map_or(text.into(), |number| number.to_string().into())),
     };
     scalar_bytes(kind, &json).ok()
 }

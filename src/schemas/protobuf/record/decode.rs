@@ -1,31 +1,27 @@
 //! Decodes a record to JSON.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use prost::encoding::WireType;
+use smallvec::SmallVec;
 
-use super::fields::{Found, check_wire_type};
-use super::scalar::scalar_json;
-use super::well_known::{self, Special};
+use super::fields::{Found, Occurrence, check_wire_type};
+use super::map::{self, Entry, Order};
+use super::scalar::{is_non_finite, print_base64, print_scalar};
+use super::well_known;
 use super::wire::{Raw, read_field, read_value, wire_type};
 use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unreadable;
-use crate::avro::decode::{VARIABLE_SCALE_DECIMAL, without_exponent};
 use crate::budget::Budget;
-use crate::exact::{Json, Members};
-use crate::protobuf::layout::Member;
+use crate::exact::append_string;
+use crate::protobuf::layout::{DecimalMessage, Layout, Member, Special};
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::Type;
 
-/// What the allocator takes for a short name or number.
-const TEXT_BYTES: usize = 32;
-const SLOTS_BYTES: usize = 3 * size_of::<usize>();
-/// What a member takes in memory besides its name's letters: its entry with the hash, its slots in the table, and two texts.
-/// The allocator rounds up by an eighth.
-const MEMBER_BYTES: usize = (size_of::<(u64, String, Json)>() + SLOTS_BYTES + 2 * TEXT_BYTES) * 9 / 8;
-/// A list or a map that grows has room for up to twice its content.
-const ITEM_BYTES: usize = 2 * size_of::<Json>() + TEXT_BYTES;
+/// What the parts of a record take in memory once a query or the registry has parsed its JSON, without the letters of names.
+const MEMBER_BYTES: usize = 216;
+const ITEM_BYTES: usize = 176;
 const ENTRY_BYTES: usize = 2 * MEMBER_BYTES;
+/// The output begins with room for twice the record, and for this much of names and defaults.
+const RESERVED_BYTES: usize = 512;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
@@ -38,8 +34,8 @@ pub enum Form {
 }
 
 pub struct Decoded {
-    pub value: Json,
-    /// Whether [`Form::Numbers`] gives the same value.
+    pub json: String,
+    /// Whether [`Form::Numbers`] gives the same text.
     pub is_comparable: bool,
     pub has_decimals: bool,
     /// Whether a message has fields that its type does not declare, or declares otherwise.
@@ -70,29 +66,23 @@ fn decode_with(
         form,
         is_lenient,
         budget: Budget::of_record(bytes.len()),
+        out: String::with_capacity(2 * bytes.len() + RESERVED_BYTES),
         is_comparable: true,
         has_decimals: false,
         has_unknown_fields: false,
         unknown_type: None,
     };
-    let value = decoder.message(id, &[bytes], 0).map_err(|error| {
+    decoder.message(id, &[bytes], 0).map_err(|error| {
         let location = if error.steps.is_empty() { String::new() } else { error.location() + ": " };
         Unreadable(format!("the data is not a valid {}: {location}{}", symbols.full_name(id), error.why))
     })?;
     Ok(Decoded {
-        value,
+        json: decoder.out,
         is_comparable: decoder.is_comparable && !decoder.has_decimals,
         has_decimals: decoder.has_decimals,
         has_unknown_fields: decoder.has_unknown_fields,
         unknown_type: decoder.unknown_type,
     })
-}
-
-/// Kafka Connect declares Debezium's type within each schema, so only its last name is known.
-fn is_variable_scale_decimal(symbols: &Symbols, id: Id, members: &Members) -> bool {
-    symbols[id].message.as_ref().is_some_and(|message| message.name == VARIABLE_SCALE_DECIMAL)
-        && members.len() == 2
-        && members.contains_key("scale")
 }
 
 impl<'a> Message<'a> {
@@ -101,7 +91,7 @@ impl<'a> Message<'a> {
     pub fn misnamed_field(self, path: &[Option<String>]) -> Option<(&'a str, &'a str)> {
         let Self { symbols, mut id } = self;
         let mut steps = path.iter();
-        while Special::of(symbols, id).is_none() {
+        while symbols.layout(id).special.is_none() {
             let name = steps.next()?.as_ref()?;
             let layout = symbols.layout(id);
             let member = &layout.members[*layout.by_name.get(name)?];
@@ -123,6 +113,7 @@ struct Decoder<'a> {
     form: Form,
     is_lenient: bool,
     budget: Budget,
+    out: String,
     is_comparable: bool,
     has_decimals: bool,
     has_unknown_fields: bool,
@@ -130,193 +121,337 @@ struct Decoder<'a> {
 }
 
 impl Decoder<'_> {
+    #[inline]
     fn spend(&mut self, bytes: usize) -> Result<(), ValueError> {
         if self.budget.spend(bytes) { Ok(()) } else { Err(Budget::record_limit_message().into()) }
     }
 
-    /// A message that occurs several times is the merger of its `parts`.
-    fn message(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, ValueError> {
-        let special = Special::of(self.symbols, id);
-        if special == Some(Special::Any) {
-            return self.any(id, parts, depth);
+    /// Writes a comma, unless an array or an object has just begun.
+    #[inline]
+    fn separate(&mut self) {
+        if !matches!(self.out.as_bytes().last(), Some(b'[' | b'{')) {
+            self.out.push(',');
         }
-        let members = self.members(id, parts, depth)?;
-        if let Some(special) = special {
-            let as_bytes =
-                || Members::from([(UNKNOWN.to_owned(), Json::String(STANDARD.encode(parts.concat())))]);
-            return Ok(special.json(members).unwrap_or_else(|| Json::Object(as_bytes())));
-        }
-        if well_known::is_decimal(self.symbols, id) || is_variable_scale_decimal(self.symbols, id, &members) {
-            self.has_decimals = true;
-            if self.form != Form::Plain
-                && let Some(number) = well_known::decimal_number(&members)
-            {
-                let Json::Number(text) = number else { return Ok(number) };
-                let text = without_exponent(text);
-                self.spend(text.len())?;
-                return Ok(Json::Number(text));
-            }
-        }
-        Ok(Json::Object(members))
     }
 
-    fn members(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Members, ValueError> {
+    /// Begins a member that is no field.
+    fn name(&mut self, name: &str) {
+        self.separate();
+        append_string(name, &mut self.out);
+        self.out.push(':');
+    }
+
+    /// A message that occurs several times is the merger of its `parts`.
+    fn message(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<(), ValueError> {
         let layout = self.symbols.layout(id);
+        if layout.special == Some(Special::Any) {
+            return self.any(layout, parts, depth);
+        }
+        let mut found = Found::default();
+        let count = self.read(layout, parts, depth, &mut found)?;
+        let start = self.out.len();
+        let is_generic = matches!(layout.special, Some(Special::Struct | Special::List | Special::Value));
+        let is_bare = is_generic || layout.special == Some(Special::Wrapper);
+        if is_bare && count <= 1 && found.unknown.is_empty() {
+            return self.bare_field(layout, &found, parts, depth);
+        }
+        self.out.push('{');
+        self.members(layout, &found, depth)?;
+        self.out.push('}');
+        match (layout.special, layout.decimal) {
+            // Its fields would be mistaken for a `Struct`.
+            _ if is_generic && !found.unknown.is_empty() => self.replace_with_bytes(start, parts),
+            (Some(special), _) => special.print_as_string(start, &mut self.out),
+            (None, Some(DecimalMessage::Standard)) => self.decimal(start)?,
+            (None, Some(DecimalMessage::VariableScale)) if is_scaled(layout, &found, count) => {
+                self.decimal(start)?
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Fills `found`, and returns the number of fields to print.
+    #[inline]
+    fn read<'r>(
+        &mut self,
+        layout: &Layout,
+        parts: &[&'r [u8]],
+        depth: usize,
+        found: &mut Found<'r>,
+    ) -> Result<usize, ValueError> {
         if depth > DEPTH_MAX {
             return Err(ValueError::too_deep());
         } else if let Some(error) = &layout.error {
             return Err(error.into());
         }
         self.spend(layout.members.len() + layout.oneofs.len())?;
-        let Found { known, unknown, hidden } = Found::read(layout, parts, self.is_lenient)?;
-        self.spend(size_of_val(&known[..]))?;
-        let has_default = |at: usize| {
-            let member = &layout.members[at];
-            !(member.has_presence || member.is_extension || member.is_undefined() || hidden.contains(&at))
+        found.read(layout, parts, self.is_lenient)?;
+        let count = found.printed_count(layout);
+        self.spend(size_of_val(&found.known[..]) + count * MEMBER_BYTES)?;
+        Ok(count)
+    }
+
+    /// A well-known type whose JSON is that of its only field.
+    fn bare_field(
+        &mut self,
+        layout: &Layout,
+        found: &Found<'_>,
+        parts: &[&[u8]],
+        depth: usize,
+    ) -> Result<(), ValueError> {
+        let Some((member, own)) = found.printed(layout).next() else {
+            self.out.push_str("null");
+            return Ok(());
         };
-        let with_default = (0..layout.members.len()).filter(|at| has_default(*at));
-        let others = known.chunk_by(|one, next| one.0 == next.0).filter(|own| !has_default(own[0].0));
-        let count = with_default.count() + others.count();
-        self.spend(count * MEMBER_BYTES)?;
-        let mut members = Members::with_capacity(count);
-        let mut rest = &known[..];
-        for (at, member) in layout.members.iter().enumerate() {
-            let (own, after) = rest.split_at(rest.iter().take_while(|(of, _)| *of == at).count());
-            rest = after;
-            if own.is_empty() && !has_default(at) {
-                continue;
-            }
-            self.spend(member.json_name.len())?;
-            let raws = own.iter().map(|(_, raw)| *raw);
-            let value = match member.key {
-                Some(key) => self.map(key, member, raws, depth),
-                None if member.is_list() => self.list(member, raws, depth),
-                None => self.single(member, raws, depth),
-            };
-            members.insert(member.json_name.clone(), value.map_err(|error| error.in_key(&member.json_name))?);
+        let start = self.out.len();
+        let order = if member.key == Some(Type::String) { Order::OfKeys } else { Order::OfRecord };
+        self.field(member, own, order, depth)?;
+        // "NaN" would be mistaken for a string.
+        if layout.special == Some(Special::Value) && member.kind == Type::Double && self.out.ends_with('"') {
+            self.replace_with_bytes(start, parts);
         }
-        if !unknown.is_empty() {
+        Ok(())
+    }
+
+    /// Replaces the message that is printed from `start` on.
+    fn replace_with_bytes(&mut self, start: usize, parts: &[&[u8]]) {
+        self.out.truncate(start);
+        self.out.push('{');
+        self.name(UNKNOWN);
+        print_base64(&parts.concat(), &mut self.out);
+        self.out.push('}');
+    }
+
+    /// The message that is printed from `start` on is a decimal.
+    fn decimal(&mut self, start: usize) -> Result<(), ValueError> {
+        self.has_decimals = true;
+        if self.form == Form::Plain {
+            return Ok(());
+        }
+        let Some(json) = well_known::decimal_json(&self.out[start..]) else { return Ok(()) };
+        self.out.replace_range(start.., &json);
+        // Only a number can be longer than its fields.
+        if json.starts_with('{') { Ok(()) } else { self.spend(json.len()) }
+    }
+
+    /// Adds the fields to an object that has begun.
+    fn members(&mut self, layout: &Layout, found: &Found<'_>, depth: usize) -> Result<(), ValueError> {
+        for (member, own) in found.printed(layout) {
+            self.separate();
+            self.out.push_str(&member.printed_name);
+            self.field(member, own, Order::OfRecord, depth)?;
+        }
+        if !found.unknown.is_empty() {
             self.has_unknown_fields = true;
-            members.insert(UNKNOWN.to_owned(), Json::String(STANDARD.encode(unknown)));
+            self.name(UNKNOWN);
+            print_base64(&found.unknown, &mut self.out);
         }
-        Ok(members)
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn field(
+        &mut self,
+        member: &Member,
+        own: &[Occurrence<'_>],
+        order: Order,
+        depth: usize,
+    ) -> Result<(), ValueError> {
+        self.spend(member.json_name.len())?;
+        let printed = match member.key {
+            Some(key) => self.map(key, member, own, order, depth),
+            None if member.is_list() => self.list(member, own, depth),
+            None => self.single(member, own, depth),
+        };
+        printed.map_err(|error| error.in_key(&member.json_name))
     }
 
     /// The last of the scalars, the merger of the messages, or the default value.
-    fn single<'r>(
-        &mut self,
-        member: &Member,
-        raws: impl Iterator<Item = Raw<'r>>,
-        depth: usize,
-    ) -> Result<Json, ValueError> {
-        let mut last = Raw::zero(member.kind);
-        let mut parts = Vec::new();
-        for raw in raws {
-            check_wire_type(member.kind, &raw)?;
-            last = raw;
-            parts.extend(member.is_message().then_some(raw.bytes));
+    #[inline(always)]
+    fn single(&mut self, member: &Member, own: &[Occurrence<'_>], depth: usize) -> Result<(), ValueError> {
+        for (_, raw) in own {
+            check_wire_type(member.kind, raw)?;
         }
+        match (own, member.target) {
+            ([], _) => self.value(member, &Raw::zero(member.kind), depth),
+            ([_, _, ..], Some(id)) if member.is_message() => {
+                let parts: Vec<_> = own.iter().map(|(_, raw)| raw.bytes).collect();
+                self.message(id, &parts, depth + 1)
+            }
+            ([.., (_, last)], _) => self.value(member, last, depth),
+        }
+    }
+
+    fn value(&mut self, member: &Member, raw: &Raw<'_>, depth: usize) -> Result<(), ValueError> {
         match member.target {
-            Some(id) if member.is_message() => self.message(id, &parts, depth + 1),
-            Some(id) => self.enum_value(id, last),
-            None => match scalar_json(member.kind, last)? {
-                Json::String(word) if matches!(member.kind, Type::Float | Type::Double) => {
-                    self.is_comparable = false;
-                    Ok(if self.form == Form::Numbers { Json::Number(word) } else { Json::String(word) })
+            Some(id) if member.is_message() => self.message(id, &[raw.bytes], depth + 1),
+            Some(id) => self.enum_value(id, raw),
+            None if is_non_finite(member.kind, raw) => {
+                self.is_comparable = false;
+                if self.form == Form::Numbers {
+                    self.scalar(member.kind, raw)
+                } else {
+                    self.quoted(member.kind, raw)
                 }
-                value => Ok(value),
-            },
+            }
+            None => Ok(print_scalar(member.kind, raw, &mut self.out)?),
         }
+    }
+
+    #[inline(never)]
+    fn scalar(&mut self, kind: Type, raw: &Raw<'_>) -> Result<(), ValueError> {
+        Ok(print_scalar(kind, raw, &mut self.out)?)
+    }
+
+    /// Prints a scalar as a string.
+    fn quoted(&mut self, kind: Type, raw: &Raw<'_>) -> Result<(), ValueError> {
+        if matches!(kind, Type::String | Type::Bytes | Type::Message | Type::Group) {
+            return self.scalar(kind, raw);
+        }
+        self.out.push('"');
+        self.scalar(kind, raw)?;
+        self.out.push('"');
+        Ok(())
     }
 
     /// A number without a name stays a number.
-    fn enum_value(&mut self, id: Id, raw: Raw<'_>) -> Result<Json, ValueError> {
-        let number = (raw.bits as u32).cast_signed();
-        match self.symbols.enum_layout(id).names.get(&number) {
-            Some(_) if self.symbols.well_known_name(id) == Some("NullValue") => Ok(Json::Null),
-            Some(name) => self.spend(name.len()).map(|()| name.as_str().into()),
-            None => Ok(Json::Number(number.to_string())),
+    fn enum_value(&mut self, id: Id, raw: &Raw<'_>) -> Result<(), ValueError> {
+        let layout = self.symbols.enum_layout(id);
+        match layout.names.get(&(raw.bits as u32).cast_signed()) {
+            Some(_) if layout.is_null => self.out.push_str("null"),
+            Some(name) => {
+                self.spend(name.len())?;
+                append_string(name, &mut self.out);
+            }
+            None => self.scalar(Type::Enum, raw)?,
         }
+        Ok(())
     }
 
-    fn list<'r>(
-        &mut self,
-        member: &Member,
-        raws: impl Iterator<Item = Raw<'r>>,
-        depth: usize,
-    ) -> Result<Json, ValueError> {
-        let mut items = Vec::new();
-        let mut add = |raw: Raw<'_>| {
+    fn list(&mut self, member: &Member, own: &[Occurrence<'_>], depth: usize) -> Result<(), ValueError> {
+        self.out.push('[');
+        let mut index = 0;
+        let mut add = |raw: &Raw<'_>| {
             self.spend(ITEM_BYTES)?;
-            let item = self.single(member, std::iter::once(raw), depth);
-            items.push(item.map_err(|error| error.in_item(items.len()))?);
+            self.separate();
+            let printed = check_wire_type(member.kind, raw).and_then(|()| self.value(member, raw, depth));
+            printed.map_err(|error| error.in_item(index))?;
+            index += 1;
             Ok::<(), ValueError>(())
         };
-        for raw in raws {
+        for (_, raw) in own {
             if member.is_packable() && raw.wire_type == WireType::LengthDelimited {
                 let mut rest = raw.bytes;
                 while !rest.is_empty() {
-                    add(read_value(&mut rest, wire_type(member.kind))?)?;
+                    add(&read_value(&mut rest, wire_type(member.kind))?)?;
                 }
             } else {
                 add(raw)?;
             }
         }
-        Ok(Json::Array(items))
+        self.out.push(']');
+        Ok(())
     }
 
-    fn map<'r>(
+    fn map(
         &mut self,
         key_kind: Type,
         member: &Member,
-        entries: impl Iterator<Item = Raw<'r>>,
+        own: &[Occurrence<'_>],
+        order: Order,
         depth: usize,
-    ) -> Result<Json, ValueError> {
-        let mut members = Members::new();
-        for entry in entries {
-            check_wire_type(Type::Message, &entry)?;
+    ) -> Result<(), ValueError> {
+        self.out.push('{');
+        let mut entries = SmallVec::<[_; 16]>::new();
+        entries.reserve(own.len());
+        let mut values = SmallVec::<[_; 1]>::new();
+        for (at, entry) in own {
+            check_wire_type(Type::Message, entry)?;
             self.spend(ENTRY_BYTES)?;
             let mut key = Raw::zero(key_kind);
-            let mut values = Vec::new();
+            values.clear();
             let mut rest = entry.bytes;
             while !rest.is_empty() {
                 match read_field(&mut rest)? {
                     (1, raw) => key = check_wire_type(key_kind, &raw).map(|()| raw)?,
-                    (2, raw) => values.push(raw),
+                    (2, raw) => values.push((*at, raw)),
                     (number, _) => return Err(format!("an entry of the map has a field {number}").into()),
                 }
             }
-            let key = match scalar_json(key_kind, key)? {
-                Json::String(text) => text,
-                other => other.to_string(),
-            };
-            let value = self.single(member, values.into_iter(), depth).map_err(|error| error.in_key(&key))?;
-            members.insert(key, value);
+            self.separate();
+            let start = self.out.len();
+            self.quoted(key_kind, &key)?;
+            let printed = start..self.out.len();
+            self.out.push(':');
+            self.single(member, &values, depth).map_err(|error| match key_kind {
+                Type::String => error.in_key(&String::from_utf8_lossy(key.bytes)),
+                _ => error.in_key(self.out[printed.clone()].trim_matches('"')),
+            })?;
+            entries.push(Entry { name: key.bytes, key: printed, end: self.out.len() });
         }
-        Ok(Json::Object(members))
+        map::arrange(&mut entries, order, &mut self.out);
+        self.out.push('}');
+        Ok(())
     }
 
-    fn any(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, ValueError> {
-        let Found { known, unknown, .. } = Found::read(self.symbols.layout(id), parts, false)?;
-        let field = |at: usize| known.iter().rfind(|(of, _)| *of == at).map_or(&[][..], |(_, raw)| raw.bytes);
-        let is_plain = known.iter().all(|(at, raw)| *at < 2 && raw.wire_type == WireType::LengthDelimited);
-        let Some(url) = std::str::from_utf8(field(0)).ok().filter(|_| is_plain && unknown.is_empty()) else {
-            return self.members(id, parts, depth).map(Json::Object);
-        };
-        let content = field(1);
-        let mut members = Members::from([(TYPE.to_owned(), url.into())]);
-        match well_known::packed_type(self.symbols, url) {
-            None if url.is_empty() && content.is_empty() => members.clear(),
-            None => {
-                self.unknown_type.get_or_insert_with(|| crate::beginning(url, 200));
-                members.insert(PACKED.to_owned(), Json::String(STANDARD.encode(content)));
-            }
-            Some(_) if depth >= DEPTH_MAX => return Err(ValueError::too_deep()),
-            Some(inner) if Special::of(self.symbols, inner).is_some() => {
-                members.insert("value".to_owned(), self.message(inner, &[content], depth + 1)?);
-            }
-            Some(inner) => members.extend(self.members(inner, &[content], depth + 1)?),
+    fn any(&mut self, layout: &Layout, parts: &[&[u8]], depth: usize) -> Result<(), ValueError> {
+        self.out.push('{');
+        match url_and_content(layout, parts)? {
+            None => self.read_members(layout, parts, depth)?,
+            Some(("", [])) => {}
+            Some((url, content)) => self.packed(url, content, depth)?,
         }
-        Ok(Json::Object(members))
+        self.out.push('}');
+        Ok(())
     }
+
+    /// The members of an `Any`.
+    fn packed(&mut self, url: &str, content: &[u8], depth: usize) -> Result<(), ValueError> {
+        self.name(TYPE);
+        append_string(url, &mut self.out);
+        let Some(inner) = well_known::packed_type(self.symbols, url) else {
+            self.unknown_type.get_or_insert_with(|| crate::beginning(url, 200));
+            self.name(PACKED);
+            print_base64(content, &mut self.out);
+            return Ok(());
+        };
+        let layout = self.symbols.layout(inner);
+        if depth >= DEPTH_MAX {
+            Err(ValueError::too_deep())
+        } else if layout.special.is_some() {
+            self.name("value");
+            self.message(inner, &[content], depth + 1)
+        } else {
+            self.read_members(layout, &[content], depth + 1)
+        }
+    }
+
+    fn read_members(&mut self, layout: &Layout, parts: &[&[u8]], depth: usize) -> Result<(), ValueError> {
+        let mut found = Found::default();
+        self.read(layout, parts, depth, &mut found)?;
+        self.members(layout, &found, depth)
+    }
+}
+
+/// Whether a message with `count` known fields is printed with a scale and one other member.
+fn is_scaled(layout: &Layout, found: &Found<'_>, count: usize) -> bool {
+    count + usize::from(!found.unknown.is_empty()) == 2
+        && found.printed(layout).any(|(member, _)| member.json_name == "scale")
+}
+
+/// The two fields of an `Any`. `None` if it has anything else.
+fn url_and_content<'r>(
+    layout: &Layout,
+    parts: &[&'r [u8]],
+) -> Result<Option<(&'r str, &'r [u8])>, ValueError> {
+    let mut found = Found::default();
+    found.read(layout, parts, false)?;
+    let Found { known, unknown, .. } = &found;
+    let is_plain = known.iter().all(|(at, raw)| *at < 2 && raw.wire_type == WireType::LengthDelimited);
+    if !is_plain || !unknown.is_empty() {
+        return Ok(None);
+    }
+    let field = |at: usize| known.iter().rfind(|(of, _)| *of == at).map_or(&[][..], |(_, raw)| raw.bytes);
+    Ok(str::from_utf8(field(0)).ok().map(|url| (url, field(1))))
 }

@@ -1,71 +1,136 @@
 //! Assigns the fields of an encoded message to the members of its type.
 
-use std::collections::HashSet;
-
 use prost::encoding::WireType;
+use smallvec::SmallVec;
 
 use super::ValueError;
 use super::wire::{Raw, read_field, wire_type};
 use crate::protobuf::layout::{Layout, Member};
 use crate::protobuf::tree::{Type, keyword};
 
+/// One occurrence of a field, with the index of its member.
+pub(super) type Occurrence<'a> = (usize, Raw<'a>);
+
 /// The fields in the bytes of a message.
 #[derive(Default)]
 pub(super) struct Found<'a> {
-    /// Each with the index of its member, sorted by it.
-    pub(super) known: Vec<(usize, Raw<'a>)>,
+    /// Sorted by member.
+    pub(super) known: SmallVec<[Occurrence<'a>; 24]>,
     pub(super) unknown: Vec<u8>,
-    /// The members with a string that is not UTF-8. All their occurrences are in `unknown`, to keep their order.
-    pub(super) hidden: HashSet<usize>,
+    /// The members with a string that is not UTF-8, sorted. All their occurrences are in `unknown`, to keep their order.
+    hidden: Vec<usize>,
 }
 
 impl<'a> Found<'a> {
-    /// With `is_lenient`, a field that does not fit its declaration counts as unknown.
-    pub(super) fn read(layout: &Layout, parts: &[&'a [u8]], is_lenient: bool) -> Result<Self, ValueError> {
-        let mut found = Self::default();
+    /// Fills an empty one, which is too large to be returned. With `is_lenient`, a field that does not fit its declaration counts as
+    /// unknown.
+    pub(super) fn read(
+        &mut self,
+        layout: &Layout,
+        parts: &[&'a [u8]],
+        is_lenient: bool,
+    ) -> Result<(), ValueError> {
         if is_lenient {
-            found.hidden = with_invalid_text(layout, parts)?;
+            self.hidden = with_invalid_text(layout, parts)?;
         }
-        // For each oneof, the member that was set last, and since which field.
-        let mut chosen = vec![(usize::MAX, 0); layout.oneofs.len()];
+        let mut is_sorted = true;
+        let mut in_oneofs = 0;
+        let mut last = 0;
         for mut rest in parts.iter().copied() {
             while !rest.is_empty() {
                 let before = rest;
                 let (number, raw) = read_field(&mut rest)?;
                 let is_known = |at: &&usize| {
                     let member = &layout.members[**at];
-                    !member.is_undefined()
-                        && (!is_lenient || (!found.hidden.contains(*at) && fits(member, &raw)))
+                    !member.is_undefined() && (!is_lenient || (!self.is_hidden(**at) && fits(member, &raw)))
                 };
                 let Some(&at) = layout.by_number.get(&number).filter(is_known) else {
-                    found.unknown.extend(&before[..before.len() - rest.len()]);
+                    self.unknown.extend_from_slice(&before[..before.len() - rest.len()]);
                     continue;
                 };
-                if let Some(oneof) = layout.members[at].oneof.filter(|oneof| chosen[*oneof].0 != at) {
-                    chosen[oneof] = (at, found.known.len());
-                }
-                found.known.push((at, raw));
+                in_oneofs += usize::from(layout.members[at].oneof.is_some());
+                is_sorted &= last <= at;
+                last = at;
+                self.known.push((at, raw));
+            }
+        }
+        if in_oneofs > 1 {
+            self.remove_replaced(layout);
+        }
+        if !is_sorted {
+            self.known.sort_by_key(|(at, _)| *at);
+        }
+        Ok(())
+    }
+
+    /// Setting a member of a oneof clears the others.
+    fn remove_replaced(&mut self, layout: &Layout) {
+        // For each oneof, the member that was set last, and since which field.
+        let mut chosen = SmallVec::<[_; 8]>::from_elem((usize::MAX, 0), layout.oneofs.len());
+        for (position, (at, _)) in self.known.iter().enumerate() {
+            if let Some(oneof) = layout.members[*at].oneof.filter(|oneof| chosen[*oneof].0 != *at) {
+                chosen[oneof] = (*at, position);
             }
         }
         let mut position = 0;
-        found.known.retain(|(at, _)| {
+        self.known.retain(|(at, _)| {
             position += 1;
             layout.members[*at].oneof.is_none_or(|oneof| position > chosen[oneof].1)
         });
-        found.known.sort_by_key(|(at, _)| *at);
-        Ok(found)
+    }
+
+    #[inline]
+    pub(super) fn is_hidden(&self, at: usize) -> bool {
+        self.hidden.binary_search(&at).is_ok()
+    }
+
+    /// The number of [`Self::printed`].
+    pub(super) fn printed_count(&self, layout: &Layout) -> usize {
+        let has_default = |at: usize| layout.members[at].has_default();
+        let hidden = self.hidden.iter().filter(|at| has_default(**at)).count();
+        let others = self.known.chunk_by(|one, next| one.0 == next.0).filter(|own| !has_default(own[0].0));
+        layout.with_default.len() - hidden + others.count()
+    }
+
+    /// The members that occur or have a default, each with its occurrences.
+    #[inline]
+    pub(super) fn printed<'f>(
+        &'f self,
+        layout: &'f Layout,
+    ) -> impl Iterator<Item = (&'f Member, &'f [Occurrence<'a>])> {
+        let mut defaults = &layout.with_default[..];
+        let mut known = &self.known[..];
+        std::iter::from_fn(move || {
+            loop {
+                let at = match (defaults.first(), known.first()) {
+                    (Some(default), Some((given, _))) => *default.min(given),
+                    (Some(at), None) | (None, Some((at, _))) => *at,
+                    (None, None) => return None,
+                };
+                defaults = defaults.strip_prefix(&[at]).unwrap_or(defaults);
+                let own = known.split_off(..known.iter().take_while(|(of, _)| *of == at).count())?;
+                if !self.is_hidden(at) {
+                    return Some((&layout.members[at], own));
+                }
+            }
+        })
     }
 }
 
 /// A message may also have the encoding of a group: the text of a descriptor does not tell them apart.
+#[inline]
 pub(super) fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), ValueError> {
     let is_message = matches!(kind, Type::Message | Type::Group)
         && matches!(raw.wire_type, WireType::LengthDelimited | WireType::StartGroup);
     if is_message || raw.wire_type == wire_type(kind) {
         return Ok(());
     }
-    Err(format!("the wire type is {}, which no {} has", raw.wire_type as u8, keyword(kind.as_str_name()))
-        .into())
+    Err(wrong_wire_type(kind, raw.wire_type))
+}
+
+#[cold]
+fn wrong_wire_type(kind: Type, found: WireType) -> ValueError {
+    format!("the wire type is {}, which no {} has", found as u8, keyword(kind.as_str_name())).into()
 }
 
 fn is_invalid_text(kind: Type, raw: &Raw<'_>) -> bool {
@@ -74,8 +139,8 @@ fn is_invalid_text(kind: Type, raw: &Raw<'_>) -> bool {
         && std::str::from_utf8(raw.bytes).is_err()
 }
 
-fn with_invalid_text(layout: &Layout, parts: &[&[u8]]) -> Result<HashSet<usize>, ValueError> {
-    let mut members = HashSet::new();
+fn with_invalid_text(layout: &Layout, parts: &[&[u8]]) -> Result<Vec<usize>, ValueError> {
+    let mut members = Vec::new();
     for mut rest in parts.iter().copied() {
         while !rest.is_empty() {
             let (number, raw) = read_field(&mut rest)?;
@@ -85,6 +150,8 @@ fn with_invalid_text(layout: &Layout, parts: &[&[u8]]) -> Result<HashSet<usize>,
             members.extend(layout.by_number.get(&number).filter(is_invalid));
         }
     }
+    members.sort_unstable();
+    members.dedup();
     Ok(members)
 }
 

@@ -7,6 +7,7 @@
 mod decode;
 mod encode;
 mod fields;
+mod map;
 mod scalar;
 mod well_known;
 mod wire;

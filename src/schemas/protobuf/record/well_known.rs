@@ -1,11 +1,19 @@
 //! The types that have a special form in Protobuf's JSON mapping, and decimals.
 
+use std::fmt::Write as _;
+
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
+use jiff::fmt::temporal::DateTimePrinter;
 use num_bigint::BigInt;
 use prost_types::{Duration, Timestamp};
 
+use super::ValueError;
 use super::scalar::{base64_bytes, expected};
-use super::{UNKNOWN, ValueError};
-use crate::exact::{Json, Members};
+use crate::VALUE_DEPTH_MAX;
+use crate::avro::decode::without_exponent;
+use crate::exact::{Json, JsonRef, Tape, Token, append_string};
+use crate::protobuf::layout::Special;
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::camel_case;
 
@@ -17,64 +25,42 @@ const NANOS_MAX: u32 = 999_999_999;
 /// Converting to digits takes quadratic time.
 const DECIMAL_BYTES_MAX: usize = 64 << 10;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Special {
-    Any,
-    Duration,
-    FieldMask,
-    List,
-    Struct,
-    Timestamp,
-    Value,
-    Wrapper,
+/// The fields of a type whose special form is a string.
+pub(super) enum Fields {
+    Time { seconds: i64, nanos: i32 },
+    Paths(Tape<'static>),
 }
 
 impl Special {
-    pub(super) fn of(symbols: &Symbols, id: Id) -> Option<Self> {
-        Some(match symbols.well_known_name(id)? {
-            "Any" => Self::Any,
-            "Duration" => Self::Duration,
-            "FieldMask" => Self::FieldMask,
-            "ListValue" => Self::List,
-            "Struct" => Self::Struct,
-            "Timestamp" => Self::Timestamp,
-            "Value" => Self::Value,
-            "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value" | "Int64Value"
-            | "StringValue" | "UInt32Value" | "UInt64Value" => Self::Wrapper,
-            _ => return None,
-        })
-    }
-
-    /// The special form of a message with these fields, if that loses nothing; otherwise the fields.
-    /// `None` if the fields would be mistaken for a `Struct`.
-    pub(super) fn json(self, mut members: Members) -> Option<Json> {
-        let text = match self {
-            Self::Struct | Self::List | Self::Value if members.contains_key(UNKNOWN) => return None,
-            Self::Value if matches!(members.get("numberValue"), Some(Json::String(_))) => return None,
-            Self::Wrapper if members.contains_key(UNKNOWN) => None,
-            Self::Struct | Self::List | Self::Value | Self::Wrapper if members.len() <= 1 => {
-                let mut value = members.pop().map_or(Json::Null, |(_, value)| value);
-                if let Json::Object(fields) = &mut value {
-                    fields.sort_keys();
-                }
-                return Some(value);
+    /// `out` has the fields of a message as an object from `start` on. Replaces them with its string, if it has one that loses nothing.
+    pub(super) fn print_as_string(self, start: usize, out: &mut String) {
+        let object = &out[start..];
+        match self {
+            Self::Timestamp => {
+                let Some(time) = seconds_and_nanos(object).and_then(civil_time) else { return };
+                out.truncate(start);
+                print_time(time, out);
             }
-            Self::Timestamp => seconds_and_nanos(&members).and_then(timestamp_text),
-            Self::Duration => seconds_and_nanos(&members).and_then(duration_text),
-            Self::FieldMask if members.len() == 1 => members[0].as_array().and_then(mask_text),
-            _ => None,
-        };
-        Some(text.map_or(Json::Object(members), Json::String))
+            Self::Duration => {
+                let Some(duration) = seconds_and_nanos(object).and_then(valid_duration) else { return };
+                out.truncate(start);
+                // Writing to a string cannot fail.
+                let _ = write!(out, "\"{duration}\"");
+            }
+            Self::FieldMask => {
+                let Some(text) = mask_text(object) else { return };
+                out.truncate(start);
+                append_string(&text, out);
+            }
+            _ => {}
+        }
     }
 
-    /// The fields of a type whose special form is a string.
-    pub(super) fn members(self, value: &Json) -> Result<Members, ValueError> {
-        let time = |(seconds, nanos): (i64, i32)| {
-            let number = |name: &str, number: i64| (name.to_owned(), Json::Number(number.to_string()));
-            Members::from([number("seconds", seconds), number("nanos", nanos.into())])
-        };
+    /// The reverse of [`Self::print_as_string`].
+    pub(super) fn fields(self, value: JsonRef<'_>) -> Result<Fields, ValueError> {
+        let time = |(seconds, nanos)| Fields::Time { seconds, nanos };
         let text = value.as_str();
-        let (members, what) = match self {
+        let (fields, what) = match self {
             Self::Timestamp => (
                 text.and_then(timestamp).map(time),
                 "a time such as \"2026-01-31T12:00:00Z\", with at most nine digits after the point",
@@ -87,7 +73,7 @@ impl Special {
             Self::List => (None, "an array"),
             _ => (None, "an object"),
         };
-        members.ok_or_else(|| expected(what, value).into())
+        fields.ok_or_else(|| expected(what, value).into())
     }
 }
 
@@ -97,47 +83,68 @@ pub(super) fn packed_type(symbols: &Symbols, url: &str) -> Option<Id> {
 }
 
 /// The number of the field of `google.protobuf.Value` that holds `value`.
-pub(super) fn value_field(value: &Json) -> Result<i32, ValueError> {
-    Ok(match value {
-        Json::Null => 1,
-        Json::Number(text) if is_rounded_integer(text) => {
+pub(super) fn value_field(value: JsonRef<'_>) -> Result<i32, ValueError> {
+    Ok(match value.token() {
+        Token::Null => 1,
+        Token::Number(text) if is_rounded_integer(text) => {
             let number = value.shortened();
             return Err(format!(
                 "{number} would lose digits as the double of a google.protobuf.Value; quote it"
             )
             .into());
         }
-        Json::Number(_) => 2,
-        Json::String(_) => 3,
-        Json::Bool(_) => 4,
-        Json::Object(_) => 5,
-        Json::Array(_) => 6,
+        Token::Number(_) => 2,
+        Token::String(_) => 3,
+        Token::Bool(_) => 4,
+        Token::Object { .. } => 5,
+        Token::Array { .. } => 6,
     })
 }
 
 /// Whether `text` is an integer that is neither a double nor the shortest form of one.
 fn is_rounded_integer(text: &str) -> bool {
-    !text.contains(['.', 'e', 'E'])
+    text.len() > f64::DIGITS as usize
+        && !text.contains(['.', 'e', 'E'])
         && text
             .parse::<f64>()
             .is_ok_and(|double| double.to_string() != text && format!("{double:.0}") != text)
 }
 
-fn seconds_and_nanos(members: &Members) -> Option<(i64, i32)> {
-    let time = (members.get("seconds")?.as_integer()?, members.get("nanos")?.as_integer()?);
-    (members.len() == 2).then_some(time)
+/// `None` if the object has other members.
+fn seconds_and_nanos(object: &str) -> Option<(i64, i32)> {
+    let rest = object.strip_prefix("{\"seconds\":")?;
+    let (seconds, rest) = rest.split_at(rest.bytes().position(|byte| byte == b',')?);
+    let nanos = rest.strip_prefix(",\"nanos\":")?.strip_suffix('}')?;
+    Some((seconds.parse().ok()?, nanos.parse().ok()?))
 }
 
-fn timestamp_text((seconds, nanos): (i64, i32)) -> Option<String> {
-    let is_valid = TIMESTAMP_SECONDS.contains(&seconds) && nanos.cast_unsigned() <= NANOS_MAX;
-    is_valid.then(|| Timestamp { seconds, nanos }.to_string())
+/// In UTC.
+fn civil_time((seconds, nanos): (i64, i32)) -> Option<DateTime> {
+    const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+    if !TIMESTAMP_SECONDS.contains(&seconds) || nanos.cast_unsigned() > NANOS_MAX {
+        return None;
+    }
+    EPOCH.checked_add(SignedDuration::new(seconds, nanos)).ok()
 }
 
-fn duration_text((seconds, nanos): (i64, i32)) -> Option<String> {
+fn print_time(time: DateTime, out: &mut String) {
+    let digits = match time.subsec_nanosecond() {
+        0 => 0,
+        nanos if nanos % 1_000_000 == 0 => 3,
+        nanos if nanos % 1_000 == 0 => 6,
+        _ => 9,
+    };
+    out.push('"');
+    // Writing to a string cannot fail.
+    let _ = DateTimePrinter::new().precision(Some(digits)).print_datetime(&time, &mut *out);
+    out.push_str("Z\"");
+}
+
+fn valid_duration((seconds, nanos): (i64, i32)) -> Option<Duration> {
     let is_valid = seconds.unsigned_abs() <= DURATION_SECONDS_MAX
         && nanos.unsigned_abs() <= NANOS_MAX
         && seconds.signum() * i64::from(nanos.signum()) >= 0;
-    is_valid.then(|| Duration { seconds, nanos }.to_string())
+    is_valid.then_some(Duration { seconds, nanos })
 }
 
 /// The library's parsers would drop further digits.
@@ -167,35 +174,33 @@ fn snake_case(path: &str) -> String {
     path.chars().flat_map(letters).collect()
 }
 
-fn mask_text(paths: &[Json]) -> Option<String> {
-    let camel = |path: &Json| {
+fn mask_text(object: &str) -> Option<String> {
+    let tape = Tape::parse(object.as_bytes(), 2).ok()?;
+    let (_, paths) = tape.root().members().next()?;
+    if tape.root().count() != 1 || !paths.is_array() {
+        return None;
+    }
+    let camel = |path: JsonRef<'_>| {
         let path = path.as_str().filter(|path| !path.is_empty() && !path.contains(','))?;
         Some(camel_case(path)).filter(|camel| snake_case(camel) == path)
     };
-    Some(paths.iter().map(camel).collect::<Option<Vec<_>>>()?.join(","))
+    Some(paths.items().map(camel).collect::<Option<Vec<_>>>()?.join(","))
 }
 
-fn mask(text: &str) -> Option<Members> {
+fn mask(text: &str) -> Option<Fields> {
     let paths = text.split(',').filter(|path| !path.is_empty()).map(|path| Json::String(snake_case(path)));
-    (!text.contains('_')).then(|| Members::from([("paths".to_owned(), paths.collect())]))
+    (!text.contains('_')).then(|| Fields::Paths(Tape::from(&paths.collect::<Json>())))
 }
 
-/// Whether it is `confluent.type.Decimal` or `google.type.Decimal`.
-pub(super) fn is_decimal(symbols: &Symbols, id: Id) -> bool {
-    symbols[id].message.as_ref().is_some_and(|message| message.name == "Decimal")
-        && ["confluent.type.Decimal", "google.type.Decimal"].contains(&symbols.full_name(id).as_str())
-}
-
-/// A decimal as filters see it. Confluent's becomes a number; of Google's, the string in `value` does.
-pub(super) fn decimal_number(members: &Members) -> Option<Json> {
-    let value = members.get("value")?;
-    let Some(scale) = members.get("scale") else {
-        let number = Json::parse(value.as_str()?.trim_start_matches('+').as_bytes(), 1).ok();
-        return number
-            .filter(|number| number.as_number().is_some())
-            .map(|number| Json::Object([("value".to_owned(), number)].into()));
+/// A decimal as filters see it, given its fields. Confluent's becomes a number; of Google's, the string in `value` does.
+pub(super) fn decimal_json(object: &str) -> Option<String> {
+    let tape = Tape::parse(object.as_bytes(), VALUE_DEPTH_MAX).ok()?;
+    let value = tape.root().get("value")?;
+    let Some(scale) = tape.root().get("scale") else {
+        let number = Tape::parse(value.as_str()?.trim_start_matches('+').as_bytes(), 1).ok()?;
+        return Some(format!("{{\"value\":{}}}", number.root().as_number()?));
     };
     let bytes = base64_bytes(value).ok().filter(|bytes| bytes.len() <= DECIMAL_BYTES_MAX)?;
-    let exponent = -i64::from(scale.as_integer::<i32>()?);
-    Some(Json::Number(format!("{}e{exponent}", BigInt::from_signed_bytes_be(&bytes))))
+    let exponent = -i64::from(scale.as_number()?.parse::<i32>().ok()?);
+    Some(without_exponent(format!("{}e{exponent}", BigInt::from_signed_bytes_be(&bytes))))
 }

@@ -1,6 +1,7 @@
 //! The fields of an encoded message, without their meaning.
 
-use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
+use prost::encoding::{WireType, decode_key, decode_varint};
+use smallvec::SmallVec;
 
 use super::{DEPTH_MAX, ValueError};
 use crate::protobuf::tree::Type;
@@ -32,16 +33,19 @@ pub(super) fn wire_type(kind: Type) -> WireType {
     }
 }
 
+#[inline]
 fn take<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], ValueError> {
     let taken = usize::try_from(length).ok().and_then(|length| rest.split_off(..length));
     taken.ok_or_else(|| "the data ends within a field".into())
 }
 
+#[inline]
 fn varint(rest: &mut &[u8]) -> Result<u64, ValueError> {
     decode_varint(rest).map_err(|_| "a varint is too long or has no end".into())
 }
 
 /// The next value, which is not a group.
+#[inline(always)]
 pub(super) fn read_value<'a>(rest: &mut &'a [u8], wire_type: WireType) -> Result<Raw<'a>, ValueError> {
     let fixed = |bytes: &[u8]| bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
     let (bits, bytes) = match wire_type {
@@ -58,14 +62,23 @@ pub(super) fn read_value<'a>(rest: &mut &'a [u8], wire_type: WireType) -> Result
 }
 
 /// The next field, with its number.
+#[inline(always)]
 pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), ValueError> {
-    let key = |rest: &mut &[u8]| {
-        decode_key(rest).map_err(|_| ValueError::from("a field has no valid number and type"))
-    };
     let (number, wire_type) = key(rest)?;
-    if wire_type != WireType::StartGroup {
-        return Ok((number.cast_signed(), read_value(rest, wire_type)?));
-    }
+    let raw = match wire_type {
+        WireType::StartGroup => Raw { wire_type, bits: 0, bytes: read_group(rest, number)? },
+        _ => read_value(rest, wire_type)?,
+    };
+    Ok((number.cast_signed(), raw))
+}
+
+#[inline]
+fn key(rest: &mut &[u8]) -> Result<(u32, WireType), ValueError> {
+    decode_key(rest).map_err(|_| "a field has no valid number and type".into())
+}
+
+/// The fields of a group whose start has been read.
+fn read_group<'a>(rest: &mut &'a [u8], number: u32) -> Result<&'a [u8], ValueError> {
     let body = *rest;
     let mut open = vec![number];
     let mut length = 0;
@@ -78,7 +91,7 @@ pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Valu
             (_, other) => drop(read_value(rest, other)?),
         }
     }
-    Ok((number.cast_signed(), Raw { wire_type, bits: 0, bytes: &body[..length] }))
+    Ok(&body[..length])
 }
 
 /// The contents of a message's length-delimited fields with this number. `None` if `rest` is no message.
@@ -110,17 +123,76 @@ pub(in crate::protobuf) fn without_field(mut rest: &[u8], number: i32) -> Vec<u8
 #[derive(Default)]
 pub(in crate::protobuf) struct Writer(pub(in crate::protobuf) Vec<u8>);
 
+/// A field whose value is being written.
+#[must_use]
+pub(super) struct OpenField {
+    number: i32,
+    wire_type: WireType,
+    start: usize,
+    value_start: usize,
+}
+
 impl Writer {
-    /// Adds a field whose encoded value is `bytes`, which for a string, message or group is its content.
+    #[inline]
+    pub(super) fn varint(&mut self, mut bits: u64) {
+        while bits >= 0x80 {
+            self.0.push(bits as u8 | 0x80);
+            bits >>= 7;
+        }
+        self.0.push(bits as u8);
+    }
+
+    #[inline]
+    fn key(&mut self, number: i32, wire_type: WireType) {
+        self.varint((number.cast_unsigned() << 3 | wire_type as u32).into());
+    }
+
+    /// What is written up to [`Self::close`] is the field's encoded value, which for a string, message or group is its content.
+    #[inline]
+    pub(super) fn open(&mut self, number: i32, kind: Type) -> OpenField {
+        let (start, wire_type) = (self.0.len(), wire_type(kind));
+        self.key(number, wire_type);
+        if wire_type == WireType::LengthDelimited {
+            // Most lengths need one byte.
+            self.0.push(0);
+        }
+        OpenField { number, wire_type, start, value_start: self.0.len() }
+    }
+
+    pub(super) fn value_of(&self, field: &OpenField) -> &[u8] {
+        &self.0[field.value_start..]
+    }
+
+    #[inline]
+    pub(super) fn close(&mut self, field: &OpenField) {
+        match (field.wire_type, self.value_of(field).len()) {
+            (WireType::LengthDelimited, length @ ..0x80) => self.0[field.value_start - 1] = length as u8,
+            (WireType::LengthDelimited, _) => self.insert_length(field.value_start),
+            (WireType::StartGroup, _) => self.key(field.number, WireType::EndGroup),
+            _ => {}
+        }
+    }
+
+    /// Replaces the byte before `start` with the length of what follows it.
+    fn insert_length(&mut self, start: usize) {
+        let end = self.0.len();
+        self.varint((end - start) as u64);
+        let length = SmallVec::<[u8; 10]>::from_slice(&self.0[end..]);
+        self.0.pop();
+        self.0.copy_within(start..end, start - 1 + length.len());
+        self.0[start - 1..][..length.len()].copy_from_slice(&length);
+    }
+
+    /// Takes the field back.
+    pub(super) fn remove(&mut self, field: &OpenField) {
+        self.0.truncate(field.start);
+    }
+
+    /// Adds a field whose encoded value is `bytes`.
     pub(in crate::protobuf) fn field(&mut self, number: i32, kind: Type, bytes: &[u8]) {
-        encode_key(number.cast_unsigned(), wire_type(kind), &mut self.0);
-        if wire_type(kind) == WireType::LengthDelimited {
-            encode_varint(bytes.len() as u64, &mut self.0);
-        }
-        self.0.extend(bytes);
-        if kind == Type::Group {
-            encode_key(number.cast_unsigned(), WireType::EndGroup, &mut self.0);
-        }
+        let field = self.open(number, kind);
+        self.0.extend_from_slice(bytes);
+        self.close(&field);
     }
 
     pub(in crate::protobuf) fn bytes(&mut self, number: i32, bytes: impl AsRef<[u8]>) {
@@ -128,8 +200,8 @@ impl Writer {
     }
 
     pub(in crate::protobuf) fn integer(&mut self, number: i32, value: impl Into<i64>) {
-        encode_key(number.cast_unsigned(), WireType::Varint, &mut self.0);
-        encode_varint(value.into().cast_unsigned(), &mut self.0);
+        self.key(number, WireType::Varint);
+        self.varint(value.into().cast_unsigned());
     }
 }
 

@@ -2,6 +2,7 @@
 
 use klamm_schemas::avro::decode::Options;
 use klamm_schemas::avro::{self, Document, parse::parse};
+use klamm_schemas::exact::{Json, Tape};
 use klamm_schemas::{Kind, Parsed, Referenced, Unreadable, Unwritable};
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ const LIST: &str =
     r#"{"type":"record","name":"Node","fields":[{"name":"next","type":["null","Node"],"default":null}]}"#;
 
 fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable> {
-    avro::encode::encode(document, &value.into(), false)
+    avro::encode::encode(document, Tape::from(&Json::from(value)).root(), false)
 }
 
 fn decode(document: &Document, bytes: &[u8]) -> Result<Value, Unreadable> {

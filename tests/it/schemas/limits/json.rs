@@ -1,6 +1,6 @@
 //! JSON Schema.
 
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::Tape;
 use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
 
 use super::{assert_rejected, differences, joined, nested, on_deep_stack, read};
@@ -16,9 +16,10 @@ pub(super) fn chain(count: usize, link: &str, last: &str) -> String {
 fn check(schema: &str, record: &str) -> Result<(), String> {
     let schema = Parsed::read(Kind::Json, schema, &[], false).unwrap();
     let validator = on_deep_stack(|| schema.validator()).map_err(|error| error.to_string())?.unwrap();
-    let value = Json::parse(record.as_bytes(), VALUE_DEPTH_MAX).unwrap();
-    let check = || validator.check(&value).map_err(|error| error.to_string());
-    if validator.needs_deep_stack(&value) { on_deep_stack(check) } else { check() }
+    let tape = Tape::parse(record.as_bytes(), VALUE_DEPTH_MAX).unwrap();
+    let value = tape.root();
+    let check = || validator.check(value).map_err(|error| error.to_string());
+    if validator.needs_deep_stack(value) { on_deep_stack(check) } else { check() }
 }
 
 #[test]

@@ -1,19 +1,19 @@
 //! Values between JSON and records.
 
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::Tape;
 use klamm_schemas::protobuf::Document;
 use klamm_schemas::protobuf::record::{self, Form};
 
 use super::{parsed, proto3};
 
 fn encode(document: &Document, value: &str) -> Result<Vec<u8>, String> {
-    let value = Json::parse(value.as_bytes(), 100).unwrap();
-    record::encode(document.message(&[0]).unwrap(), &value).map_err(|error| error.to_string())
+    let value = Tape::parse(value.as_bytes(), 100).unwrap();
+    record::encode(document.message(&[0]).unwrap(), value.root()).map_err(|error| error.to_string())
 }
 
 fn decode_as(document: &Document, bytes: &[u8], form: Form) -> Result<String, String> {
     let decoded = record::decode(document.message(&[0]).unwrap(), bytes, form);
-    decoded.map(|decoded| decoded.value.to_string()).map_err(|error| error.to_string())
+    decoded.map(|decoded| decoded.json).map_err(|error| error.to_string())
 }
 
 fn decode(document: &Document, bytes: &[u8]) -> Result<String, String> {
@@ -129,6 +129,41 @@ fn repeated_occurrences_are_merged_as_protobuf_specifies() {
     assert_eq!(error, "the data is not a valid M: .m.last: the wire type is 2, which no int32 has");
 }
 
+/// An entry of the map `v` whose key and value are strings.
+fn entry(key: &str, value: &str) -> Vec<u8> {
+    let field = |tag: u8, bytes: &[u8]| [&[tag, bytes.len() as u8], bytes].concat();
+    field(0x0a, &[field(0x0a, key.as_bytes()), field(0x12, value.as_bytes())].concat())
+}
+
+#[test]
+fn a_repeated_key_keeps_its_first_place_and_its_last_value() {
+    for count in [1, 3, 40] {
+        let mut bytes: Vec<u8> = (0..count).flat_map(|n| entry(&format!("k{n}"), "old")).collect();
+        bytes.extend(entry("k0", "new"));
+        let others: String = (1..count).map(|n| format!(r#","k{n}":"old""#)).collect();
+        let shown = decode(&holder("map<string, string>"), &bytes).unwrap();
+        assert_eq!(shown, format!(r#"{{"v":{{"k0":"new"{others}}}}}"#));
+    }
+}
+
+#[test]
+fn a_struct_is_sorted_by_its_keys_and_not_by_their_escapes() {
+    let document = holder("Struct");
+    let first = encode(&document, r#"{"v":{"b":1,"A":{"z":null,"y":[]},"\n":2}}"#).unwrap();
+    let second = encode(&document, r#"{"v":{"b":"\b"}}"#).unwrap();
+    let shown = decode(&document, &[first, second].concat()).unwrap();
+    assert_eq!(shown, r#"{"v":{"\n":2.0,"A":{"y":[],"z":null},"b":"\b"}}"#);
+}
+
+#[test]
+fn a_nested_value_of_any_length_comes_back() {
+    let document = proto3("message M { M m = 1; string text = 2; }");
+    for length in (120..130).chain(16_375..16_386) {
+        let value = format!(r#"{{"m":{{"text":"{}"}},"text":"after"}}"#, "x".repeat(length));
+        assert_eq!(decode(&document, &encode(&document, &value).unwrap()).unwrap(), value);
+    }
+}
+
 #[test]
 fn fields_with_the_same_json_name_stay_apart() {
     let document = proto3("message M { int32 a_b = 1; int32 aB = 2; }");
@@ -183,7 +218,7 @@ fn what_protobufs_own_parser_reads_is_shown_and_comes_back() {
         (holder("map<int32, int32>"), b"\x0a\x06\x08\x01\x10\x02\x18\x03"),
     ] {
         let decoded = record::decode_leniently(document.message(&[0]).unwrap(), bytes, Form::Plain).unwrap();
-        let shown = decoded.value.to_string();
+        let shown = decoded.json;
         assert!(shown.contains("@unknown"), "{shown}");
         assert_eq!(encode(&document, &shown).unwrap(), bytes, "{shown}");
     }

@@ -2,7 +2,7 @@
 //! reader's. The generated schemas avoid the changes in [`EXCEPTIONS`].
 
 use klamm_schemas::difference::Sides;
-use klamm_schemas::exact::Json;
+use klamm_schemas::exact::{Json, Tape};
 use klamm_schemas::json::changes::Policy;
 use klamm_schemas::json::compatibility::differences_under;
 use klamm_schemas::json::{Document, Validator};
@@ -174,7 +174,8 @@ fn value(random: &mut Random, depth: usize) -> Value {
 #[test]
 fn a_compatible_schema_accepts_the_documents_of_the_earlier_one() {
     let mut random = Random::new();
-    let values: Vec<Json> = (0..600).map(|at| (&value(&mut random, 1 + at % 3)).into()).collect();
+    let values: Vec<_> =
+        (0..600).map(|at| Tape::from(&Json::from(&value(&mut random, 1 + at % 3)))).collect();
     let mut pairs = 0;
     let mut documents = 0;
     for _ in 0..1_500 {
@@ -193,7 +194,7 @@ fn a_compatible_schema_accepts_the_documents_of_the_earlier_one() {
                 continue;
             }
             let [writes, reads] = [writer, reader].map(|document| Validator::of(document).unwrap());
-            for value in values.iter().filter(|value| writes.is_valid(value)) {
+            for value in values.iter().map(Tape::root).filter(|value| writes.is_valid(*value)) {
                 assert!(reads.is_valid(value), "{value}\nfits {}\nbut not {}", writer.root, reader.root);
                 documents += 1;
             }
@@ -210,10 +211,10 @@ fn the_listed_exceptions_are_compatible_though_they_reject_a_document() {
             panic!("{line}")
         };
         let schemas = [writer, reader].map(document);
-        let value = Json::parse(value.as_bytes(), 5).unwrap();
+        let value = Tape::parse(value.as_bytes(), 5).unwrap();
         assert!(is_compatible(Policy::Strict, &schemas[0], &schemas[1]), "{change}");
         assert_eq!(
-            schemas.map(|schema| Validator::of(&schema).unwrap().is_valid(&value)),
+            schemas.map(|schema| Validator::of(&schema).unwrap().is_valid(value.root())),
             [true, false],
             "{change}"
         );
