@@ -111,7 +111,7 @@ impl PayloadDecoder {
             };
             warn_directly(format_args!(
                 "records may be misread: {} may be from an older klamm release, and some of its records have another \
-                 value in that release's encoding; {remedy}",
+                 value in that release's encoding; {remedy}; if the schema is from Confluent's registry, no flag is needed",
                 schema.name
             ));
         }

@@ -190,6 +190,7 @@ fn a_record_of_an_older_schema_is_not_misread_silently() {
         for (flags, value) in [(&[][..], current), (&["--legacy-encoding"], legacy)] {
             let output = shell.consumed(&[&["ambiguous"], flags].concat());
             assert_eq!(output.err.matches("--legacy-encoding").count(), 1, "{output:?}");
+            assert!(output.err.contains("Confluent's registry, no flag is needed"), "{output:?}");
             assert_eq!(output.succeeded(), format!("{value}\n").repeat(2));
             let output = shell.consumed(&[&["clear"], flags].concat());
             assert!(!output.err.contains("--legacy-encoding"), "{output:?}");
