@@ -16,7 +16,7 @@ const SHORT_DIGITS_MAX: usize = 18;
 pub struct Sum {
     /// The sum is `(small + large) / 10^scale`. Only what does not fit `small` needs an allocation.
     small: i128,
-    large: BigInt,
+    large: Option<Box<BigInt>>,
     scale: u32,
 }
 
@@ -24,35 +24,46 @@ impl Sum {
     /// Adds a JSON number. Returns false if it is none, or has more than a thousand digits.
     #[inline]
     pub fn add_text(&mut self, text: &[u8]) -> bool {
-        let Some((small, scale)) = short(text) else {
-            return long(text).map(|term| self.add(&term)).is_some();
-        };
-        let scaled = || small.checked_mul(10_i128.checked_pow(self.scale.checked_sub(scale)?)?);
-        match scaled().and_then(|term| self.small.checked_add(term)) {
-            Some(sum) => self.small = sum,
-            None => self.add(&Self { small, large: BigInt::ZERO, scale }),
-        }
-        true
+        let short = short(text).map(|(small, scale)| Self { small, large: None, scale });
+        short.or_else(|| long(text)).map(|term| self.add(&term)).is_some()
     }
 
+    #[inline]
     pub fn add(&mut self, other: &Self) {
-        if self.scale == other.scale
-            && other.large == BigInt::ZERO
-            && let Some(sum) = self.small.checked_add(other.small)
+        let scale = self.scale.max(other.scale);
+        if let (Some(one), Some(other)) = (self.small_unscaled(scale), other.small_unscaled(scale))
+            && let Some(small) = one.checked_add(other)
         {
-            self.small = sum;
+            self.small = small;
+            self.scale = scale;
             return;
         }
-        let scale = self.scale.max(other.scale);
+        self.add_large(other, scale);
+    }
+
+    fn add_large(&mut self, other: &Self, scale: u32) {
         let sum = self.unscaled(scale) + other.unscaled(scale);
         *self = match i128::try_from(&sum) {
-            Ok(small) => Self { small, large: BigInt::ZERO, scale },
-            Err(_) => Self { small: 0, large: sum, scale },
+            Ok(small) => Self { small, large: None, scale },
+            Err(_) => Self { small: 0, large: Some(Box::new(sum)), scale },
         };
+    }
+
+    /// Like [`Self::unscaled`], if that fits.
+    #[inline]
+    fn small_unscaled(&self, scale: u32) -> Option<i128> {
+        if self.large.is_some() {
+            return None;
+        }
+        if scale == self.scale {
+            return Some(self.small);
+        }
+        self.small.checked_mul(10_i128.checked_pow(scale - self.scale)?)
     }
 
     fn unscaled(&self, scale: u32) -> BigInt {
-        (&self.large + self.small) * BigInt::from(10).pow(scale - self.scale)
+        let sum = self.large.as_deref().map_or_else(|| self.small.into(), |large| large + self.small);
+        sum * BigInt::from(10).pow(scale - self.scale)
     }
 }
 
@@ -77,20 +88,22 @@ fn short(text: &[u8]) -> Option<(i128, u32)> {
 fn long(text: &[u8]) -> Option<Sum> {
     let number = Decimal::parse(str::from_utf8(text).ok()?)?;
     let scale = u32::try_from(number.fraction_digits()).ok().filter(|scale| *scale <= DIGITS_MAX)?;
-    Some(Sum { small: 0, large: number.unscaled(scale, (DIGITS_MAX + scale) as usize)?, scale })
+    let large = number.unscaled(scale, (DIGITS_MAX + scale) as usize)?;
+    Some(Sum { small: 0, large: Some(Box::new(large)), scale })
 }
 
 impl fmt::Display for Sum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.scale == 0 && self.large == BigInt::ZERO {
-            return write!(f, "{}", self.small);
-        }
-        let all = self.unscaled(self.scale);
+        let unscaled = match self.large {
+            None => self.small.to_string(),
+            Some(_) => self.unscaled(self.scale).to_string(),
+        };
         let scale = self.scale as usize;
-        let digits = format!("{:0>width$}", all.magnitude().to_string(), width = scale + 1);
-        let (whole, fraction) = digits.split_at(digits.len() - scale);
-        let sign = if all < BigInt::ZERO { "-" } else { "" };
-        write!(f, "{sign}{whole}{}{fraction}", if scale > 0 { "." } else { "" })
+        let (sign, digits) = unscaled.split_at(unscaled.starts_with('-').into());
+        match digits.split_at(digits.len().saturating_sub(scale)) {
+            (whole, "") => write!(f, "{sign}{whole}"),
+            (whole, fraction) => write!(f, "{sign}{whole:0>1}.{fraction:0>scale$}"),
+        }
     }
 }
 
@@ -106,6 +119,8 @@ mod tests {
             (&["12.50", "1", "-14"], "-0.50".to_owned()),
             (&["9007199254740993", "1e-3", "2E+2"], "9007199254741193.001".to_owned()),
             (&[&huge, "1", "0.5"], format!("1{}.5", "0".repeat(40))),
+            (&["0.005", "-0.01"], "-0.005".to_owned()),
+            (&["999999999999999999", "1e-30", "1"], format!("1{}.{:0>30}", "0".repeat(18), 1)),
             (&[], "0".to_owned()),
         ] {
             let mut sum = Sum::default();
