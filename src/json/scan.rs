@@ -33,13 +33,33 @@ fn has_whole_characters(mut json: &[u8]) -> bool {
 /// `None`, possibly after some calls, if `json` is not an object whose values are nested at most `depth_max` deep.
 #[inline]
 pub fn members<'a>(json: &'a [u8], depth_max: usize, each: impl FnMut(Key<'a>, &'a [u8])) -> Option<()> {
-    let rest = object(skip_space(json).strip_prefix(b"{")?, depth_max, each)?;
+    let rest = leading_members(skip_space(json), depth_max, each)?;
     skip_space(rest).is_empty().then_some(())
 }
 
+/// Like [`members`], for the object that `json` begins with.
+#[inline]
+pub fn leading_members<'a>(
+    json: &'a [u8],
+    depth_max: usize,
+    each: impl FnMut(Key<'a>, &'a [u8]),
+) -> Option<&'a [u8]> {
+    object(json.strip_prefix(b"{")?, depth_max, each)
+}
+
 /// Like [`members`], for the elements of an array.
-pub fn elements<'a>(json: &'a [u8], depth_max: usize, each: impl FnMut(&'a [u8])) -> Option<()> {
-    let rest = array(skip_space(json).strip_prefix(b"[")?, depth_max, each)?;
+pub fn elements<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(&'a [u8])) -> Option<()> {
+    read_elements(json, |rest| {
+        let after = value(rest, depth_max)?;
+        each(&rest[..rest.len() - after.len()]);
+        Some(after)
+    })
+}
+
+/// Like [`elements`], but `read` gets the text from each element on, and checks that element itself.
+#[inline]
+pub fn read_elements<'a>(json: &'a [u8], read: impl FnMut(&'a [u8]) -> Option<&'a [u8]>) -> Option<()> {
+    let rest = array(skip_space(json).strip_prefix(b"[")?, read)?;
     skip_space(rest).is_empty().then_some(())
 }
 
@@ -82,7 +102,10 @@ fn other_value(json: &[u8], depth_max: usize) -> Option<&[u8]> {
     match json.split_first()? {
         (b'-', rest) => unsigned_number(rest).ok(),
         (b'{', rest) => object(rest, depth_max.checked_sub(1)?, |_, _| {}),
-        (b'[', rest) => array(rest, depth_max.checked_sub(1)?, |_| {}),
+        (b'[', rest) => {
+            let depth_max = depth_max.checked_sub(1)?;
+            array(rest, |element| value(element, depth_max))
+        }
         _ => Some(literal(json)?.0),
     }
 }
@@ -119,15 +142,13 @@ fn object<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(Key<'a>, &'
     }
 }
 
-fn array<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(&'a [u8])) -> Option<&'a [u8]> {
+fn array<'a>(json: &'a [u8], mut read: impl FnMut(&'a [u8]) -> Option<&'a [u8]>) -> Option<&'a [u8]> {
     let mut rest = skip_space(json);
     if let [b']', rest @ ..] = rest {
         return Some(rest);
     }
     loop {
-        let after = value(rest, depth_max)?;
-        each(&rest[..rest.len() - after.len()]);
-        match skip_space(after).split_first()? {
+        match skip_space(read(rest)?).split_first()? {
             (b',', next) => rest = skip_space(next),
             (b']', rest) => return Some(rest),
             _ => return None,
@@ -160,7 +181,7 @@ pub fn string(mut json: &[u8]) -> Result<(&[u8], bool), StringError> {
             [] | [b'\\'] => return Err(StringError::Unterminated),
             [b'\\', rest @ ..] => {
                 has_escapes = true;
-                escape(rest).ok_or(StringError::InvalidEscape)?
+                escape(rest).ok_or(StringError::InvalidEscape)?.1
             }
             [..b' ', ..] => return Err(StringError::ControlCharacter),
             [_, rest @ ..] => rest,
@@ -230,12 +251,13 @@ fn character(json: &[u8]) -> Option<(Option<char>, &[u8])> {
     Some((char::from_u32(first), rest))
 }
 
-/// Starts after the backslash.
-fn escape(json: &[u8]) -> Option<&[u8]> {
-    if let [b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', rest @ ..] = json {
-        return Some(rest);
+/// Starts after the backslash. Also returns the UTF-16 code unit that the escape stands for.
+#[inline]
+pub fn escape(json: &[u8]) -> Option<(u32, &[u8])> {
+    if let [letter @ (b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't'), rest @ ..] = json {
+        return Some((unescaped(*letter).into(), rest));
     }
-    Some(code_unit(json.strip_prefix(b"u")?)?.1)
+    code_unit(json.strip_prefix(b"u")?)
 }
 
 fn code_unit(json: &[u8]) -> Option<(u32, &[u8])> {

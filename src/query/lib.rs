@@ -13,6 +13,7 @@ mod limits;
 mod lines;
 mod local_time;
 mod mistakes;
+mod needed_strings;
 mod numbers;
 mod operators;
 mod paths;
@@ -20,7 +21,9 @@ mod patterns;
 mod print;
 mod read;
 mod results;
+mod shared_scan;
 mod stages;
+mod string_search;
 mod syntax;
 pub mod times;
 mod variables;
@@ -40,17 +43,19 @@ use jaq_core::data::HasLut;
 use jaq_core::{Ctx, DataT, Lut, Vars, unwrap_valr};
 use jaq_json::{Val, ValR};
 use klamm_json::scan;
-use klamm_record::RecordRef;
 use limits::{Budget, on_large_stack, within_budget};
 pub use limits::{DEPTH_MAX, is_deeper};
 pub use lines::{LineFormat, UnseenLines};
 pub use local_time::system_zone;
 pub use mistakes::is_empty_pattern;
+use needed_strings::NeededStrings;
 pub use print::{Printed, tsv_cell};
+pub use shared_scan::{Scanned, SharedScan};
+pub use string_search::StringSearch;
 use syntax::{Term, Within};
 use times::TimeContext;
 use variables::Variable;
-pub use variables::{Input, Origin, is_variable};
+pub use variables::{Input, Origin, Tested, is_variable};
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
@@ -225,6 +230,7 @@ pub struct Query {
     selection: Option<Arc<Self>>,
     /// The members that a [`LineFormat`] must have: those of a query that reads the value only by paths.
     required_names: Vec<String>,
+    needed_strings: Arc<NeededStrings>,
     /// See [`InputKind::is_needed_by`].
     needs_members: bool,
     needs_string: bool,
@@ -257,39 +263,6 @@ impl fmt::Debug for Query {
     }
 }
 
-/// A record that a condition is tested on. Unlike an [`Input`], it needs no list of the headers.
-#[derive(Debug, Clone, Copy)]
-pub struct Tested<'a> {
-    pub topic: &'a str,
-    pub partition: i32,
-    /// With its key and value as they are decoded.
-    pub record: &'a RecordRef<'a>,
-    pub origin: Origin<'a>,
-}
-
-impl Tested<'_> {
-    fn variable(&self, variable: Variable) -> Val {
-        let Self { topic, partition, record, origin } = *self;
-        let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
-        let headers = &match variable {
-            Variable::Headers | Variable::Size => record.headers.iter().collect(),
-            _ => Vec::new(),
-        };
-        Input {
-            topic,
-            partition,
-            offset: offset.0,
-            timestamp_ms,
-            key,
-            value,
-            with_numbers: None,
-            headers,
-            origin,
-        }
-        .variable(variable, false)
-    }
-}
-
 impl Query {
     pub fn compile(text: &str) -> Result<Self, String> {
         Self::compile_part(text, |whole| whole)
@@ -312,6 +285,7 @@ impl Query {
             tests_assignment: mistakes::tests_assignment(&term),
             has_empty_search: mistakes::has_empty_search(&mut term),
             field_paths: field_paths::of(&term).into(),
+            needed_strings: Arc::new(NeededStrings::of(&term)),
             needs_members: InputKind::Members.is_needed_by(&term),
             needs_string: InputKind::String.is_needed_by(&term),
             aggregates: syntax::aggregates(&mut term),
@@ -337,6 +311,7 @@ impl Query {
             program,
             selection: condition.map(|condition| Self::of_term(text, condition)).transpose()?.map(Arc::new),
             required_names: Vec::new(),
+            needed_strings: Arc::default(),
             needs_members: false,
             needs_string: false,
             was_long: Arc::default(),
@@ -521,10 +496,10 @@ impl Query {
     #[inline]
     fn test_json(&self, json: &[u8], tested: &Tested<'_>) -> Result<Verdict, QueryError> {
         let scanned = self.scan(json);
-        if let Some(result) =
-            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, tested.record.key))
+        if let Some(holds) =
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.holds(members, tested))
         {
-            let outcome = if result.is_true() { Outcome::Selected } else { Outcome::Rejected };
+            let outcome = if holds { Outcome::Selected } else { Outcome::Rejected };
             return Ok(Verdict { outcome, misorder: None });
         }
         let (outcome, mixing) = self.run(json, scanned.as_ref(), |it| tested.variable(it), outcome)?;
@@ -579,12 +554,11 @@ impl Query {
     }
 
     fn find_in(&self, json: &[u8], input: Option<&Input<'_>>) -> Result<Found, QueryError> {
-        let key = input.and_then(|input| input.key);
         let scanned = self.scan(json);
         if let Some(text) =
-            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, key)?.text())
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.first_text(members, &input))
         {
-            return Ok(Ok(text.map(<[u8]>::to_vec)));
+            return Ok(Ok(text));
         }
         let variables = |variable| input.map_or(Val::Null, |input| input.variable(variable, false));
         match self.run(json, scanned.as_ref(), variables, first_text) {

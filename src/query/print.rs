@@ -12,6 +12,42 @@ use crate::{Limited, numbers};
 /// The first size of a buffer for text, which saves growing it several times.
 pub(crate) const TEXT_BYTES_EXPECTED: usize = 256;
 
+/// Results that are passed on together, once it is clear that no error follows them.
+#[derive(Default)]
+pub(crate) struct PrintedList {
+    /// A result is appended here, and then ended.
+    pub(crate) bytes: Vec<u8>,
+    /// Where each result ends, and whether it is a string.
+    ends: Vec<(usize, bool)>,
+}
+
+impl PrintedList {
+    #[inline]
+    pub(crate) fn push(&mut self, result: Printed<'_>) {
+        self.bytes.extend_from_slice(result.bytes());
+        self.ends.push((self.bytes.len(), matches!(result, Printed::String(_))));
+    }
+
+    /// Ends a result that is no string.
+    pub(crate) fn end_json(&mut self) {
+        self.ends.push((self.bytes.len(), false));
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+        self.ends.clear();
+    }
+
+    #[inline]
+    pub(crate) fn pass_on(&self, each: &mut impl FnMut(Printed<'_>)) {
+        let mut start = 0;
+        for &(end, is_string) in &self.ends {
+            let result = &self.bytes[std::mem::replace(&mut start, end)..end];
+            each(if is_string { Printed::String(result) } else { Printed::Json(result) });
+        }
+    }
+}
+
 /// One result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Printed<'a> {

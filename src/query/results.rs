@@ -2,7 +2,8 @@
 
 use jaq_json::Val;
 
-use crate::fast_path::{FastPath, Scalar};
+use crate::fast_path::{FastPath, Members, Scalar};
+use crate::print::PrintedList;
 use crate::variables::Variable;
 use crate::{
     BUFFER, Found, Input, LineFormat, Misorder, Mixing, Outcome, Printed, Query, QueryError, Results,
@@ -12,42 +13,38 @@ use crate::{
 /// The results of one evaluation, which may be repeated on another stack and so cannot pass them on as they come.
 #[derive(Default)]
 struct Collected {
-    bytes: Vec<u8>,
-    /// Where each result ends, and whether it is a string.
-    ends: Vec<(usize, bool)>,
+    results: PrintedList,
     error: Option<String>,
 }
 
 /// The message of a query's error. Or else what may have made its results wrong.
-type Evaluated = Result<Option<Misorder>, String>;
+pub(crate) type Evaluated = Result<Option<Misorder>, String>;
 
 impl Collected {
     fn pass_on(self, mixing: Mixing, each: &mut impl FnMut(Printed<'_>)) -> Evaluated {
         if let Some(error) = self.error {
             return Err(error);
         }
-        let mut start = 0;
-        for (end, is_string) in self.ends {
-            let result = &self.bytes[std::mem::replace(&mut start, end)..end];
-            each(if is_string { Printed::String(result) } else { Printed::Json(result) });
-        }
+        self.results.pass_on(each);
         Ok(mixing.misorder)
     }
 }
 
 fn collect<const KEEPS_BYTES: bool>(results: Results<'_>) -> Collected {
-    let mut collected = Collected::default();
+    let mut list = PrintedList::default();
     for result in results {
-        collected.bytes.reserve(print::TEXT_BYTES_EXPECTED);
-        match &result {
-            Ok(Val::TStr(text) | Val::BStr(text)) => collected.bytes.extend_from_slice(text),
-            Ok(other) if KEEPS_BYTES => print::exact_json(other, &mut collected.bytes),
-            Ok(other) => print::json(other, &mut collected.bytes),
-            Err(error) => return Collected { error: Some(message(error.clone())), ..collected },
+        list.bytes.reserve(print::TEXT_BYTES_EXPECTED);
+        match result {
+            Ok(Val::TStr(text) | Val::BStr(text)) => list.push(Printed::String(&text)),
+            Ok(other) => {
+                let write = if KEEPS_BYTES { print::exact_json } else { print::json };
+                write(&other, &mut list.bytes);
+                list.end_json();
+            }
+            Err(error) => return Collected { results: list, error: Some(message(error)) },
         }
-        collected.ends.push((collected.bytes.len(), matches!(result, Ok(Val::TStr(_) | Val::BStr(_)))));
     }
-    collected
+    Collected { results: list, error: None }
 }
 
 impl Query {
@@ -90,8 +87,11 @@ impl Query {
             each(Printed::Json(itoa::Buffer::new().format(number).as_bytes()));
             return Ok(Ok(None));
         }
+        if !self.reads_value() {
+            return self.each_of(b"{}", input, &mut each);
+        }
         let lines = self.lines_of(&input.origin);
-        match input.value.filter(|_| self.reads_value()) {
+        match input.value {
             Some(line) if self.field_of(lines, line, input.timestamp_ms, &mut each) => Ok(Ok(None)),
             Some(value) if let (Some(with_numbers), None) = (input.with_numbers, lines) => {
                 let variables = |variable| input.variable(variable, self.keeps_bytes);
@@ -133,22 +133,29 @@ impl Query {
         input: &Input<'_>,
         each: &mut impl FnMut(Printed<'_>),
     ) -> Result<Evaluated, QueryError> {
-        if self.program.as_ref().is_some_and(|program| program.run(json, input.key, each).is_some()) {
+        if self.program.as_ref().is_some_and(|program| program.run(json, &Some(input), each).is_some()) {
             return Ok(Ok(None));
         }
         if self.selection.as_ref().is_some_and(|condition| condition.rejects(json, input, self.keeps_bytes)) {
             return Ok(Ok(None));
         }
-        let scanned = self.scan(json);
-        if let Some(only) = scanned
-            .as_ref()
-            .and_then(|(fast_path, members)| fast_path.evaluate(members, input.key)?.printed())
+        self.each_of_scanned(json, self.scan(json).as_ref(), input, each)
+    }
+
+    #[inline]
+    pub(crate) fn each_of_scanned(
+        &self,
+        json: &[u8],
+        scanned: Option<&(&FastPath, Members<'_>)>,
+        input: &Input<'_>,
+        each: &mut impl FnMut(Printed<'_>),
+    ) -> Result<Evaluated, QueryError> {
+        if scanned.is_some_and(|(fast_path, members)| fast_path.print(members, &Some(input), each).is_some())
         {
-            each(only);
             return Ok(Ok(None));
         }
         let (collected, mixing) =
-            self.run(json, scanned.as_ref(), |it| input.variable(it, self.keeps_bytes), self.collector())?;
+            self.run(json, scanned, |it| input.variable(it, self.keeps_bytes), self.collector())?;
         Ok(collected.pass_on(mixing, each))
     }
 

@@ -109,6 +109,19 @@ pub(crate) fn aggregates(term: &mut Term<'_>) -> bool {
     false
 }
 
+/// The terms between the commas of `term`, in order.
+pub(crate) fn between_commas<'t, 's>(term: &'t Term<'s>) -> Vec<&'t Term<'s>> {
+    let mut terms = Vec::new();
+    let mut open = vec![term];
+    while let Some(term) = open.pop() {
+        match term {
+            Term::BinOp(left, BinaryOp::Comma, right) => open.extend([&**right, &**left]),
+            _ => terms.push(term),
+        }
+    }
+    terms
+}
+
 /// The `a` of `.a`.
 pub(crate) fn constant_name(part: &Part<Term<'_>>) -> Option<String> {
     match part {

@@ -1,12 +1,26 @@
 //! Conditions and fields on single values.
 
-use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, HeaderRef, Scratch};
+use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, HeaderRef, RecordRef, Scratch};
 
 use super::*;
 
 pub(crate) fn tested<'a>(record: &'a RecordRef<'a>) -> Tested<'a> {
     let origin = Origin { stored_bytes: 100, producer_id: Some(7), ..Origin::default() };
     Tested { topic: "orders", partition: 0, record, origin }
+}
+
+pub(crate) fn input<'a>(key: Option<&'a [u8]>, value: &'a [u8]) -> Input<'a> {
+    Input {
+        topic: "t",
+        partition: 0,
+        offset: 10,
+        timestamp_ms: -1,
+        key,
+        value: Some(value),
+        with_numbers: None,
+        headers: &[],
+        origin: Origin::default(),
+    }
 }
 
 pub(crate) fn with_record<T>(value: &[u8], work: impl FnOnce(&RecordRef<'_>) -> T) -> T {

@@ -1,7 +1,7 @@
 //! What a query sees of a record, and the variables that give it more than the value.
 
 use jaq_json::Val;
-use klamm_record::HeaderRef;
+use klamm_record::{HeaderRef, RecordRef};
 
 use crate::LineFormat;
 
@@ -45,6 +45,16 @@ pub struct Input<'a> {
     pub origin: Origin<'a>,
 }
 
+/// A record that a condition is tested on. Unlike an [`Input`], it needs no list of the headers.
+#[derive(Debug, Clone, Copy)]
+pub struct Tested<'a> {
+    pub topic: &'a str,
+    pub partition: i32,
+    /// With its key and value as they are decoded.
+    pub record: &'a RecordRef<'a>,
+    pub origin: Origin<'a>,
+}
+
 /// What a record's decoded key and value do not tell.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Origin<'a> {
@@ -85,6 +95,68 @@ pub(crate) fn mentioned_in(text: &str) -> Vec<(&'static str, Variable)> {
 impl Variable {
     pub(crate) fn named(wanted: &str) -> Option<Self> {
         VARIABLES.into_iter().find(|(name, _)| *name == wanted).map(|(_, variable)| variable)
+    }
+
+    pub(crate) fn is_number_or_null(self) -> bool {
+        matches!(self, Self::Partition | Self::Offset | Self::Timestamp | Self::Size | Self::Producer)
+    }
+}
+
+/// The variables that the fast path reads.
+pub(crate) trait Variables {
+    fn key(&self) -> Option<&[u8]>;
+
+    /// `None` if the variable is no number.
+    fn number(&self, variable: Variable) -> Option<i64>;
+}
+
+/// Without a record, they are null.
+impl Variables for Option<&Input<'_>> {
+    fn key(&self) -> Option<&[u8]> {
+        (*self)?.key
+    }
+
+    fn number(&self, variable: Variable) -> Option<i64> {
+        (*self)?.number(variable)
+    }
+}
+
+impl Variables for Tested<'_> {
+    fn key(&self) -> Option<&[u8]> {
+        self.record.key
+    }
+
+    fn number(&self, variable: Variable) -> Option<i64> {
+        self.with_input(variable, |input| input.number(variable))
+    }
+}
+
+impl Tested<'_> {
+    pub(crate) fn variable(&self, variable: Variable) -> Val {
+        self.with_input(variable, |input| input.variable(variable, false))
+    }
+
+    /// The input has the headers only if `variable` needs them.
+    #[inline]
+    fn with_input<T>(&self, variable: Variable, work: impl FnOnce(&Input<'_>) -> T) -> T {
+        let Self { topic, partition, record, origin } = *self;
+        let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
+        let headers = &match variable {
+            Variable::Headers | Variable::Size => record.headers.iter().collect(),
+            _ => Vec::new(),
+        };
+        let offset = offset.0;
+        work(&Input {
+            topic,
+            partition,
+            offset,
+            timestamp_ms,
+            key,
+            value,
+            with_numbers: None,
+            headers,
+            origin,
+        })
     }
 }
 

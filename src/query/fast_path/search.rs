@@ -3,6 +3,7 @@
 use jaq_json::Val;
 use memchr::memmem::Finder;
 
+use super::Scalar;
 use crate::patterns::Pattern;
 use crate::syntax::{Term, constant_string};
 
@@ -29,7 +30,8 @@ impl Search {
         }
     }
 
-    pub(super) fn finds(&self, text: &[u8]) -> Option<bool> {
+    pub(super) fn finds(&self, value: Scalar<'_>) -> Option<bool> {
+        let Scalar::String(text) = value else { return None };
         match self {
             Self::Contains(finder) => Some(finder.find(text).is_some()),
             Self::StartsWith(start) => Some(text.starts_with(start.as_bytes())),

@@ -1,12 +1,14 @@
 //! Generated queries and values must give the results and errors that jaq gives.
 
+use std::sync::LazyLock;
+
 use klamm_json::scan;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 
-use crate::tests::{tested, with_record};
-use crate::{DEPTH_MAX, Input, Origin, Query, read};
+use crate::tests::{input, tested, with_record};
+use crate::{DEPTH_MAX, Query, SharedScan, StringSearch, read};
 
 const SCALARS: &[&str] = &[
     "null",
@@ -45,6 +47,8 @@ const SCALARS: &[&str] = &[
 const NOT_JSON: &[&str] = &["NaN", "+1", "007", "1.", "-", "tru", r#"b"x""#, r#""\q""#, "\"\t\"", "1 # c\n"];
 const KEYS: &[&str] = &[r#""a""#, r#""a""#, r#""b""#, r#""b""#, r#""c""#, r#""c""#, r#""ä""#, r#""\u0061""#];
 const PATHS: &[&str] = &[".a", ".b", ".c", ".a.b", ".b.a?", ".a.c[]?", r#"."ä""#, r#".["c"].a.b"#];
+const ITERATIONS: &[&str] =
+    &[".a[]", ".a[]", ".b[]?", ".a[].b", ".a[]?.a?", ".b[].a.c", ".a[].b[]?", ".b[].a[]?.c"];
 const OTHER_TERMS: &[&str] = &[
     ".",
     ".a[0]",
@@ -53,6 +57,10 @@ const OTHER_TERMS: &[&str] = &[
     ".[]",
     ".a[.c:]",
     "$key",
+    "$offset",
+    "$size",
+    "$producer",
+    "$timestamp",
     "length",
     r#"has("b")"#,
     "{a}",
@@ -107,6 +115,7 @@ const COMBINATIONS: &[&str] = &[
     "[limit(2; L, R)]",
     "any(L; R)",
     "all(L; R)",
+    "L | any(R)",
     "reduce L as $x (R; [$x, .a?])",
     "foreach L as $x (R; .; .b?)",
 ];
@@ -152,6 +161,39 @@ fn record_value() -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
+/// Its members are mostly arrays, and their elements mostly objects.
+fn value_with_arrays() -> impl Strategy<Value = Vec<u8>> {
+    let array = |element: BoxedStrategy<String>| {
+        prop::collection::vec(element, 0..4).prop_map(|all| format!("[{}]", all.join(" ,"))).boxed()
+    };
+    let scalar = || select(SCALARS).prop_map(str::to_owned).boxed();
+    let objects = array(
+        object(prop_oneof![4 => scalar(), 1 => array(scalar()), 1 => array(object(scalar()).boxed())])
+            .boxed(),
+    );
+    let member =
+        || prop_oneof![3 => objects.clone(), 2 => array(scalar()), 1 => scalar(), 1 => object(scalar())];
+    (member(), member(), scalar())
+        .prop_map(|(a, b, c)| format!(r#"{{"a":{a},"b":{b},"c":{c}}}"#).into_bytes())
+}
+
+/// An iteration, and what is done with its results.
+fn query_of_arrays() -> impl Strategy<Value = String> {
+    let forms =
+        [&COMBINATIONS[..12], &["L", "any(L; R)", ".a | any(R)", "IN(L; 1, null)", r#"L | endswith("x")"#]]
+            .concat();
+    let other =
+        select([ITERATIONS, &[".a", ".c", ".b == .c", "1", r#""x""#, "null", "false", "$offset"]].concat());
+    let first = select(ITERATIONS).prop_map(str::to_owned);
+    first.prop_recursive(2, 4, 1, move |inner| {
+        (select(forms.clone()), inner, other.clone(), any::<bool>()).prop_map(
+            |(form, inner, other, is_left)| {
+                if is_left { fill(form, &inner, other) } else { fill(form, other, &inner) }
+            },
+        )
+    })
+}
+
 fn query() -> impl Strategy<Value = String> {
     let literals: Vec<_> = SCALARS.iter().copied().filter(|text| !text.contains("\\ud")).collect();
     let leaf = prop_oneof![4 => select(PATHS), 3 => select(literals), 1 => select(OTHER_TERMS)];
@@ -162,9 +204,9 @@ fn query() -> impl Strategy<Value = String> {
 
 /// Replaces the `L` and `R` that stand alone.
 fn fill(form: &str, left: &str, right: &str) -> String {
-    let words = regex::Regex::new(r"\b[LR]\b").unwrap();
+    static WORDS: LazyLock<regex::Regex> = LazyLock::new(|| regex::Regex::new(r"\b[LR]\b").unwrap());
     let term = |word: &regex::Captures<'_>| format!("({})", if &word[0] == "L" { left } else { right });
-    words.replace_all(form, term).into_owned()
+    WORDS.replace_all(form, term).into_owned()
 }
 
 /// A definition hides the query from all that is done for speed, except the replacement of constants.
@@ -197,19 +239,8 @@ const NATIVE_FORMS: &[(&str, &str)] = &[
 ];
 
 fn printed(query: &Query, value: &[u8]) -> Option<Vec<String>> {
-    let input = Input {
-        topic: "t",
-        partition: 0,
-        offset: 0,
-        timestamp_ms: 0,
-        key: None,
-        value: Some(value),
-        with_numbers: None,
-        headers: &[],
-        origin: Origin::default(),
-    };
     let mut printed = Vec::new();
-    query.each(&input, |result| printed.push(format!("{result:?}"))).ok()?.ok().map(|_| printed)
+    query.each(&input(None, value), |result| printed.push(format!("{result:?}"))).ok()?.ok().map(|_| printed)
 }
 
 proptest! {
@@ -227,6 +258,15 @@ proptest! {
         for value in values {
             prop_assert_eq!(printed(&replaced, &value), printed(&defined, &value), "{} on {}", text, String::from_utf8_lossy(&value));
         }
+    }
+
+    #[test]
+    fn elements_give_the_results_of_jaq(
+        (form, text) in (select(&["L", "L", "select(L) | .c", "select(.c) | L"][..]), query_of_arrays()),
+        values in prop::collection::vec(value_with_arrays(), 12),
+    ) {
+        compare_conditions(&text, &values)?;
+        compare_programs(&form.replace('L', &format!("({text})")), None, &values)?;
     }
 
     #[test]
@@ -249,14 +289,7 @@ proptest! {
         text in query(),
         values in prop::collection::vec(record_value(), 40),
     ) {
-        let fast = Query::compile(&text).unwrap();
-        let plain = general(&text);
-        for value in values {
-            let run = |query: &Query| {
-                (with_record(&value, |record| query.test(&tested(record), None)), query.find(Some(&value), 0))
-            };
-            prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
-        }
+        compare_conditions(&text, &values)?;
     }
 
     #[test]
@@ -265,20 +298,55 @@ proptest! {
         key in select(vec![None, Some(&b"x"[..]), Some(b"\"\xff"), Some(b"\\")]),
         values in prop::collection::vec(record_value(), 40),
     ) {
-        let text = fill(form, &left, &right);
-        let fast = Query::compile(&text).unwrap();
+        compare_programs(&fill(form, &left, &right), key, &values)?;
+    }
+}
+
+fn compare_conditions(text: &str, values: &[Vec<u8>]) -> Result<(), TestCaseError> {
+    let fast = Query::compile(text).unwrap();
+    let search = StringSearch::of_conditions(std::slice::from_ref(&fast));
+    let plain = general(text);
+    for value in values {
+        let shown = String::from_utf8_lossy(value);
+        let test = |query: &Query| with_record(value, |record| query.test(&tested(record), None));
+        let verdict = test(&plain);
+        // A condition of variables does not look at the value at all.
+        if !fast.reads_only_variables() || scan::is_valid(value, 9) {
+            prop_assert_eq!(test(&fast), verdict, "{} on {}", text, shown);
+        }
+        prop_assert_eq!(fast.find(Some(value), 0), plain.find(Some(value), 0), "{} on {}", text, shown);
+        let is_selected = verdict.is_ok_and(|it| it.outcome == crate::Outcome::Selected);
+        prop_assert!(!(is_selected && search.rules_out(value, None)), "{} on {}", text, shown);
+    }
+    Ok(())
+}
+
+fn compare_programs(text: &str, key: Option<&[u8]>, values: &[Vec<u8>]) -> Result<(), TestCaseError> {
+    static NEIGHBOR: LazyLock<Query> = LazyLock::new(|| Query::compile(".b").unwrap());
+    let fast = Query::compile(text).unwrap();
+    let shared = SharedScan::of([&*NEIGHBOR, &fast]);
+    let plain = general(text);
+    for value in values {
         // A query that reads no member does not look at the value at all.
-        prop_assume!(fast.reads_value());
-        let plain = general(&text);
-        for value in values {
-            let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), with_numbers: None, headers: &[], origin: Origin::default() };
-            let run = |query: &Query| {
-                let mut printed = Vec::new();
-                (query.each(&input, |result| printed.push(format!("{result:?}"))), printed)
-            };
-            prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
+        let value = if fast.reads_value() { &value[..] } else { b"null" };
+        let input = input(key, value);
+        let run = |query: &Query, scanned| {
+            let mut printed = Vec::new();
+            (query.each_after_scan(scanned, &input, |result| printed.push(format!("{result:?}"))), printed)
+        };
+        let scanned = shared.scan(&input);
+        let expected = run(&plain, None);
+        for scanned in [None, scanned.as_ref()] {
+            prop_assert_eq!(
+                &run(&fast, scanned),
+                &expected,
+                "{} on {}",
+                text,
+                String::from_utf8_lossy(value)
+            );
         }
     }
+    Ok(())
 }
 
 #[test]
@@ -291,11 +359,15 @@ fn ordinary_queries_take_the_fast_path() {
         r#".user | test("^u") | not"#,
         r#"(.text | contains("a")) and (.level | IN("warn", "error"))"#,
         "$key == .user",
+        "$size > 1000",
+        ".items[].sku",
+        r#".items[]? | .tags[] | startswith("a")"#,
+        r#".paid and (.items | any(.sku == "a" and .price > 1))"#,
     ] {
         assert_eq!(way(direct), Some(true), "{direct}");
     }
     for projected in
-        [".user | ascii_downcase", r#".items | any(.sku == "a")"#, r#"has("id")"#, ". | select(.a[]) | {b}"]
+        [".user | ascii_downcase", r#".items | all(.sku == "a")"#, r#"has("id")"#, ". | select(.a[]) | {b}"]
     {
         assert_eq!(way(projected), Some(false), "{projected}");
     }
@@ -309,12 +381,13 @@ fn ordinary_programs_need_no_jaq() {
     for (text, expected) in [
         (r#"select(.level == "error")"#, r#"{"id":1,"level":"error","user":{"tags":["a\"",2.50,{}]}}"#),
         (r#"select(.id > 1) | length"#, ""),
+        ("select($offset < 1) | .user.tags[]", r#"a"2.50{}"#),
         ("{id, user, missing}", r#"{"id":1,"user":{"tags":["a\"",2.50,{}]},"missing":null}"#),
     ] {
         let mut printed = Vec::new();
         let program = Query::compile(text).unwrap().program.unwrap();
         assert!(
-            program.run(json, None, &mut |result| printed.extend_from_slice(result.bytes())).is_some(),
+            program.run(json, &None, &mut |result| printed.extend_from_slice(result.bytes())).is_some(),
             "{text}"
         );
         assert_eq!(String::from_utf8(printed).unwrap(), expected);
