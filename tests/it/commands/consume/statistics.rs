@@ -161,6 +161,22 @@ fn threads_add_up_to_the_same_statistics() {
 }
 
 #[test]
+fn threads_count_each_element_once_although_a_record_interrupts_them() {
+    let home = tempfile::tempdir().unwrap();
+    let target = Target::dir(home.path());
+    let line = |number: usize| {
+        format!("{{\"n\":{}.5,\"items\":[{{\"id\":{1}}},{{\"id\":{1}}}]}}\n", number / 3_000, number % 3_000)
+    };
+    let [before, after] = [0..7_000, 7_000..12_000].map(|numbers| numbers.map(line).collect::<String>());
+    target.produce(&["t"], format!("{before}{}\n{after}", "[".repeat(6_000)));
+    let flags =
+        "count t --where .n --by .items[].id --sort value --sum n --max n --percentiles 50=n --distinct n";
+    let output = target.run(&Vec::from_iter(flags.split(' ')));
+    let expected: String = (0..3_000).map(|id| format!("{id}\t8\t16.0\t3.5\t1.5\t4\n")).collect();
+    assert!(output.code == Some(1) && output.out == expected, "{}", output.err);
+}
+
+#[test]
 fn too_many_groups_for_the_memory_are_an_error_with_a_remedy() {
     let home = tempfile::tempdir().unwrap();
     Target::dir(home.path()).produce(&["t"], "1\n".repeat(2_000));

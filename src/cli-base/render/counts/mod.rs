@@ -1,15 +1,16 @@
 //! `klamm count`: the records of each period of time and each combination of the values of some queries.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+mod tallies;
+
 use std::ops::Range;
 use std::time::Duration;
 
 use jiff::civil::{self, Date};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
-use klamm_query::{Input, Printed, Query, QueryError};
+use klamm_query::{Input, Printed, Query, QueryError, SharedScan};
 
+use self::tallies::Tallies;
 use super::conditions::{NOT_JSON_REMEDY, place};
 use super::statistics::{Numbers, Statistic};
 use crate::schemas::{Queries, Side};
@@ -25,6 +26,7 @@ pub struct Counter {
     by: Vec<Query>,
     measures: Vec<Measure>,
     periods: Option<Periods>,
+    scan: SharedScan,
     pub(super) counts: Counts,
     /// The results of each of `by` and `measures` for the current record.
     results: Vec<Values>,
@@ -44,16 +46,10 @@ struct Values(Vec<u8>);
 
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
-    /// By the start of the period and the [`Values`]. Such a key can be looked up without an allocation.
-    groups: HashMap<Box<[u8]>, Tally, foldhash::fast::RandomState>,
+    /// By the start of the period and the [`Values`].
+    groups: Tallies,
     /// For each query of the groups, and then for each measure.
     pub problems: Vec<Problems>,
-}
-
-#[derive(Debug, Clone)]
-struct Tally {
-    count: u64,
-    numbers: Box<[Numbers]>,
 }
 
 /// The records for which one query has no sound result.
@@ -77,8 +73,8 @@ pub struct Failures {
 /// The records of one period that have the same values.
 #[derive(Debug, Clone, Copy)]
 pub struct Group<'a> {
-    key: &'a [u8],
-    tally: &'a Tally,
+    tallies: &'a Tallies,
+    index: usize,
 }
 
 impl Values {
@@ -105,20 +101,20 @@ impl Values {
 impl<'a> Group<'a> {
     /// 0 if there are no periods.
     pub fn start_ms(self) -> i64 {
-        self.key.first_chunk().map_or(0, |time| i64::from_le_bytes(*time))
+        self.tallies.key(self.index).first_chunk().map_or(0, |time| i64::from_le_bytes(*time))
     }
 
     pub fn values(self) -> impl Iterator<Item = Printed<'a>> {
-        Values::split(&self.key[TIME_BYTES..]).map(|(value, _)| value)
+        Values::split(&self.tallies.key(self.index)[TIME_BYTES..]).map(|(value, _)| value)
     }
 
     pub fn count(self) -> u64 {
-        self.tally.count
+        self.tallies.count_of(self.index)
     }
 
     /// For each measure.
     pub fn numbers(self) -> &'a [Numbers] {
-        &self.tally.numbers
+        self.tallies.numbers(self.index)
     }
 }
 
@@ -143,7 +139,8 @@ impl Counter {
         let measures: Vec<_> =
             measures.into_iter().map(|it| Measure { query: it.query.keeping_bytes(), ..it }).collect();
         let results = vec![Values::default(); by.len() + measures.len()];
-        Self { by, measures, periods, counts: Counts::default(), results, key: Vec::new() }
+        let scan = SharedScan::of(by.iter().chain(measures.iter().map(|measure| &measure.query)));
+        Self { by, measures, periods, scan, counts: Counts::default(), results, key: Vec::new() }
     }
 
     pub(super) fn add_queries(&self, queries: &mut Queries) {
@@ -158,10 +155,11 @@ impl Counter {
             self.counts.problems.resize_with(self.results.len(), Problems::default);
         }
         let queries = self.by.iter().chain(self.measures.iter().map(|measure| &measure.query));
+        let scanned = self.scan.scan(input);
         let queries = queries.zip(&mut self.results).zip(&mut self.counts.problems);
         for (index, ((query, results), problems)) in queries.enumerate() {
             results.0.clear();
-            match query.each(input, |value| results.push(value)) {
+            match query.each_after_scan(scanned.as_ref(), input, |value| results.push(value)) {
                 Ok(Ok(None)) => continue,
                 Ok(Ok(Some(misorder))) => {
                     problems.misordered.add(input, || misorder.to_string());
@@ -189,22 +187,15 @@ impl Counter {
         let (by, numbers) = self.results.split_at(self.by.len());
         let Counts { groups, problems } = &mut self.counts;
         let mut is_first = true;
-        let mut add_to = |tally: &mut Tally| {
-            tally.count += 1;
+        each_combination(by, &mut self.key, &mut |key| {
+            let of_group = groups.count(key, self.measures.len());
             for (index, measure) in self.measures.iter().enumerate() {
-                let other = add_numbers(&numbers[index], measure, &mut tally.numbers[index]);
+                let other = add_numbers(&numbers[index], measure, &mut of_group[index]);
                 if let Some(other) = other.filter(|_| is_first) {
                     problems[by.len() + index].failed.add(input, || not_a_number(other));
                 }
             }
             is_first = false;
-        };
-        each_combination(by, &mut self.key, &mut |key| match groups.get_mut(key) {
-            Some(tally) => add_to(tally),
-            None => {
-                let new = Tally { count: 0, numbers: vec![Numbers::default(); numbers.len()].into() };
-                add_to(groups.entry(key.into()).or_insert(new));
-            }
         });
         Ok(())
     }
@@ -247,16 +238,7 @@ fn each_combination(results: &[Values], key: &mut Vec<u8>, each: &mut impl FnMut
 
 impl Counts {
     pub(super) fn add(&mut self, later: Self) {
-        for (key, tally) in later.groups {
-            match self.groups.entry(key) {
-                Entry::Vacant(new) => drop(new.insert(tally)),
-                Entry::Occupied(known) => {
-                    let known = known.into_mut();
-                    known.count += tally.count;
-                    known.numbers.iter_mut().zip(tally.numbers).for_each(|(known, later)| known.merge(later));
-                }
-            }
-        }
+        self.groups.add(later.groups);
         self.problems.resize_with(self.problems.len().max(later.problems.len()), Problems::default);
         for (known, later) in self.problems.iter_mut().zip(later.problems) {
             known.failed.merge(later.failed);
@@ -267,7 +249,7 @@ impl Counts {
 
     /// In no particular order.
     pub fn groups(&self) -> impl Iterator<Item = Group<'_>> {
-        self.groups.iter().map(|(key, tally)| Group { key, tally })
+        (0..self.groups.len()).map(|index| Group { tallies: &self.groups, index })
     }
 }
 
