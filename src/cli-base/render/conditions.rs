@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_query::{
-    Diagnosis, Explanation, LineFormat, Misorder, Origin, Outcome, Query, QueryError, Tested, Verdict,
-    is_variable,
+    Diagnosis, Explanation, LineFormat, Misorder, Origin, Outcome, Query, QueryError, StringSearch, Tested,
+    Verdict, is_variable,
 };
 use klamm_record::RecordRef;
 use klamm_types::{MessageLimit, plural};
@@ -22,6 +22,7 @@ pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON l
 #[derive(Default, Clone)]
 pub struct Conditions {
     queries: Vec<Query>,
+    search: StringSearch,
     diagnoses: Arc<[Diagnosis]>,
     /// Set once a record is selected, or the reason for the lack of one is reported. Clones share it.
     is_explained: Arc<AtomicBool>,
@@ -108,7 +109,18 @@ impl Conditions {
             }
             queries.push(query);
         }
-        Ok(Self { diagnoses: queries.iter().map(Diagnosis::of).collect(), queries, ..Self::default() })
+        let search = StringSearch::of_conditions(&queries);
+        Ok(Self {
+            diagnoses: queries.iter().map(Diagnosis::of).collect(),
+            queries,
+            search,
+            ..Self::default()
+        })
+    }
+
+    /// From now on, a record that has any of the needed strings is evaluated, and so is counted if it cannot be read.
+    pub fn search_for_any_string(&mut self) {
+        self.search = StringSearch::of_any_string(&self.queries);
     }
 
     #[inline]
@@ -125,8 +137,17 @@ impl Conditions {
     }
 
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
-    /// counted.
+    /// counted, unless the search for their strings has ruled it out.
+    #[inline]
     pub(super) fn holds(&mut self, in_log: LogRecord<'_>, decoded: &Decoded) -> Result<bool, QueryError> {
+        if in_log.is_ruled_out(&self.search, decoded) {
+            self.note_rejected(in_log.record, &in_log.origin(decoded));
+            return Ok(false);
+        }
+        self.evaluate(in_log, decoded)
+    }
+
+    fn evaluate(&mut self, in_log: LogRecord<'_>, decoded: &Decoded) -> Result<bool, QueryError> {
         let LogRecord { topic, partition, record, .. } = in_log;
         let printed = decoded.over(record);
         let with_numbers =
@@ -169,8 +190,8 @@ impl Conditions {
         })
     }
 
-    /// Like [`Self::holds`], for a caller that does its own reporting. A value that a condition cannot read is an error only if no
-    /// other condition rejects it.
+    /// Like [`Self::holds`], for a caller that does its own reporting, and must know of every value that is not JSON. A value that a
+    /// condition cannot read is an error only if no other condition rejects it.
     #[inline]
     pub fn test(&self, tested: &Tested<'_>) -> Result<Verdict, QueryError> {
         let mut misorder = None;

@@ -22,7 +22,7 @@ pub use binary_advice::BinaryAdvice;
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
 pub use counts::{Counter, Counts, Failures, Group, Measure, Periods, Problems};
 pub use groups::{CONTEXT_MARGIN, Role};
-use klamm_query::{LineFormat, Query, QueryError};
+use klamm_query::{LineFormat, Query, QueryError, StringSearch};
 pub use record::LogRecord;
 pub use rows::TableStyle;
 pub use selection::{Filter, PatternFlags, Selection};
@@ -59,6 +59,7 @@ enum Layout {
     /// `--jq`.
     Program {
         program: Query,
+        search: StringSearch,
         is_for_terminal: bool,
         /// Tells which record each result is of.
         view: Option<Box<View>>,
@@ -94,7 +95,8 @@ impl Renderer {
 
     /// Prints each result of `program` on a line.
     pub fn of_program(program: Query, is_for_terminal: bool, selection: Selection) -> Self {
-        Self::of(Layout::Program { program, is_for_terminal, view: None }, selection)
+        let search = StringSearch::of_program(&program);
+        Self::of(Layout::Program { program, search, is_for_terminal, view: None }, selection)
     }
 
     pub fn of_table(table: CsvTable, is_for_terminal: bool, selection: Selection) -> Self {
@@ -272,6 +274,7 @@ impl Renderer {
         let delimiter = match &mut self.layout {
             Layout::Value(delimiter) => delimiter,
             Layout::Nothing => return Ok(()),
+            Layout::Program { search, .. } if record.is_ruled_out(search, decoded) => return Ok(()),
             Layout::Counter(counter) => return Ok(counter.count(&record.view(decoded).input())?),
             _ => return self.write(&record.view(decoded), iteration, out),
         };
@@ -317,7 +320,7 @@ impl Renderer {
             }
             // As for `--where`, a tombstone is no input.
             Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}
-            Layout::Program { program, is_for_terminal, view } => {
+            Layout::Program { program, is_for_terminal, view, .. } => {
                 let evaluated = program.each(&record.input(), |result| {
                     if let Some(view) = view {
                         view.write_result(record, result, &self.highlighter, out);

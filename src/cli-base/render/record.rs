@@ -1,7 +1,7 @@
 //! One record, with what a format can print of its batch and its log.
 
 use klamm_client::Fetched;
-use klamm_query::Origin;
+use klamm_query::{Origin, StringSearch};
 use klamm_record::{BatchHeader, RecordRef};
 
 use crate::format::{LogOffsets, RecordView, origin};
@@ -33,6 +33,13 @@ impl<'a> LogRecord<'a> {
     #[inline]
     pub fn next_position(self) -> (i64, i32) {
         (self.record.offset.0 + 1, self.batch.leader_epoch.0)
+    }
+
+    /// Whether the stored value lacks a string that a query needs. The bytes of a decoded one show nothing.
+    #[inline]
+    pub(super) fn is_ruled_out(self, search: &StringSearch, decoded: &Decoded) -> bool {
+        decoded.value.is_none()
+            && self.record.value.is_some_and(|value| search.rules_out(value, decoded.lines.as_deref()))
     }
 
     #[inline]

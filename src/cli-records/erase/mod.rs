@@ -177,6 +177,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     // The listing prints the records.
     sink.renderer.set_counter(None);
+    // A damaged record that still names the person must be listed.
+    sink.renderer.selection.conditions.search_for_any_string();
     sink.has_key_condition = sink.renderer.selection.conditions.queries().reads(Side::Key);
     let doubts = schema_doubts(args, &connection, &sink);
     let outcome =

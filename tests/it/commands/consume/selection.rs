@@ -34,6 +34,52 @@ fn any_true_result_of_a_condition_selects() {
 }
 
 #[test]
+fn a_needed_string_is_found_in_any_spelling_and_an_unreadable_record_with_it_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    let selected = concat!(r#"{"u":"a/🙂"}"#, "\n", r#"{"u":"\u0061\/\uD83D\ude42"}"#, "\n");
+    // Enough for the threads. The last one lacks the string, and so cannot fail.
+    let others = "{\"u\":\"b\"}\n".repeat(3_000) + "{\"u\":null}\n";
+    target.produce(&["t"], format!("{others}{selected}"));
+    let condition = r#".u | contains("a/🙂")"#;
+    let program = ["consume", "t", "-e", "--jq", &format!("select({condition}) | .u")];
+    for output in with_each_command(dir.path(), "g", condition) {
+        assert_eq!(output.succeeded(), selected);
+    }
+    assert_eq!(target.run(&program).succeeded(), "a/🙂\na/🙂\n");
+
+    target.produce(&["t"], "{\"u\":[\"a/🙂\"]}\n{\"u\":a/🙂}\ntext\n");
+    let output = target.run(&["count", "t", "--where", condition]);
+    assert_eq!((output.code, output.out.as_str()), (Some(1), "2\n"));
+    assert!(output.err.contains("1 record on which") && output.err.contains("2 records whose"), "{output:?}");
+    let output = target.run(&program);
+    assert_eq!((output.code, output.err.matches("skipped the record").count()), (Some(1), 3), "{output:?}");
+}
+
+#[test]
+fn erase_lists_a_damaged_record_that_has_only_one_of_the_needed_strings() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(
+        &["t"],
+        "{\"user\":\"\\u0061nna\",\"kind\":\"login\"}\n{\"user\":\"anna\",\"cut\":{}\n{\"user\":\"bob\"}\n",
+    );
+    let output =
+        target.run(&["erase", "t", "--where", r#".user == "anna" and .kind == "login""#, "--execute"]);
+    assert_eq!(output.code, Some(1), "{output:?}");
+    assert_eq!(target.run(&["consume", "t", "-e", "-f", "%o\\n"]).succeeded(), "1\n2\n");
+}
+
+#[test]
+fn produce_keeps_a_line_that_only_looks_like_an_object() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    let mixed = "{\"user\":\"bob\"}panic: {}\n";
+    target.produce(&["t", "--where", r#".user == "anna""#], format!("{{\"user\":\"bob\"}}\n{mixed}"));
+    assert_eq!(target.run(&["consume", "t", "-e"]).succeeded(), mixed);
+}
+
+#[test]
 fn records_on_which_a_condition_fails_are_counted_and_the_first_error_is_shown() {
     let dir = tempfile::tempdir().unwrap();
     let selected = "{\"items\":{\"sku\":\"a\"}}\n";
