@@ -1,54 +1,22 @@
-//! Reads text files that may have a byte-order mark, or be in UTF-16 or a legacy code page.
-//!
-//! All encoding detection is in this module. Text with a byte-order mark is decoded. Other encodings are not guessed:
-//! they are rejected with the command that converts them.
+//! Reads text files: UTF-8, or UTF-16 with a byte-order mark. Other encodings are not guessed.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
+use encoding_rs::{Encoding, UTF_8};
 
 /// The limit of a file that is read whole. A larger one has data, and was named by mistake.
 pub const WHOLE_BYTES_MAX: u64 = 128 << 20;
+pub const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
+/// What is said of text that cannot be decoded.
+pub const NOT_UTF8: &str = "is not UTF-8; if the file is in Windows-1252 or UTF-16, 'iconv -f WINDOWS-1252 -t UTF-8' or \
+    'iconv -f UTF-16LE -t UTF-8' converts it";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ByteOrderMark {
-    Utf8,
-    /// As written by Windows.
-    Utf16Little,
-    Utf16Big,
-}
-
-impl ByteOrderMark {
-    const ALL: [Self; 3] = [Self::Utf8, Self::Utf16Little, Self::Utf16Big];
-
-    pub fn bytes(self) -> &'static [u8] {
-        match self {
-            Self::Utf8 => b"\xef\xbb\xbf",
-            Self::Utf16Little => b"\xff\xfe",
-            Self::Utf16Big => b"\xfe\xff",
-        }
-    }
-
-    /// The mark at the start of `text`.
-    pub fn of(text: &[u8]) -> Option<Self> {
-        Self::ALL.into_iter().find(|mark| text.starts_with(mark.bytes()))
-    }
-
-    /// Whether `text` is a proper prefix of a mark, so that more input is needed.
-    pub fn may_follow(text: &[u8]) -> bool {
-        Self::ALL.into_iter().any(|mark| text.len() < mark.bytes().len() && mark.bytes().starts_with(text))
-    }
-}
-
-/// Detects UTF-16 without a mark by its alternating zero bytes, and returns the name that `iconv` uses for it.
-pub fn unmarked_utf16(text: &[u8]) -> Option<&'static str> {
-    match text {
-        [1..=0x7f, 0, 1..=0x7f, 0, ..] => Some("UTF-16LE"),
-        [0, 1..=0x7f, 0, 1..=0x7f, ..] => Some("UTF-16BE"),
-        _ => None,
-    }
+/// Whether `bytes` cannot be in a code page such as ISO 8859-1: they have a byte-order mark, or a zero as UTF-16 does.
+pub fn needs_decoding(bytes: &[u8]) -> bool {
+    Encoding::for_bom(bytes).is_some() || bytes.contains(&0)
 }
 
 /// Reads and decodes a whole file; `-` is standard input.
@@ -58,10 +26,7 @@ pub fn read(path: &Path) -> anyhow::Result<String> {
 
 /// Like [`read`], for a source whose comments may be in a legacy code page. Their other characters are replaced.
 pub fn read_source(path: &Path) -> anyhow::Result<String> {
-    read_with(path, |bytes| match ByteOrderMark::of(bytes) {
-        None | Some(ByteOrderMark::Utf8) => decode(String::from_utf8_lossy(bytes).as_bytes()),
-        Some(_) => decode(bytes),
-    })
+    read_with(path, |bytes| decode(UTF_8.decode(bytes).0.as_bytes()))
 }
 
 fn read_with(path: &Path, decode: fn(&[u8]) -> Result<String, String>) -> anyhow::Result<String> {
@@ -97,11 +62,13 @@ fn check_size(len: u64) -> io::Result<()> {
 
 /// Decodes `bytes` and drops the mark. Lone `\r` line endings, which spreadsheets write for classic Mac OS, become
 /// `\n`.
-///
-/// The error names the detected encoding and how to convert it.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    let text = characters(bytes)?;
-    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
+    let (text, _, is_invalid) = UTF_8.decode(bytes);
+    if is_invalid || text.contains('\0') {
+        let before = text.split(['\0', char::REPLACEMENT_CHARACTER]).next().unwrap_or_default();
+        return Err(format!("line {} {NOT_UTF8}", 1 + before.matches('\n').count()));
+    }
+    Ok(if text.contains('\n') { text.into_owned() } else { text.replace('\r', "\n") })
 }
 
 /// Warns about leading or trailing whitespace, which editors do not show. The password is not trimmed.
@@ -110,61 +77,6 @@ pub fn password_warning(password: &str) -> Option<&'static str> {
         "the password begins or ends with whitespace, which is part of it; some clients, such as kcat, trim values in \
          their properties files and then fail to authenticate",
     )
-}
-
-fn characters(bytes: &[u8]) -> Result<String, String> {
-    let mark = ByteOrderMark::of(bytes);
-    let text = &bytes[mark.map_or(0, |mark| mark.bytes().len())..];
-    match mark.and_then(Utf16Decoder::new) {
-        Some(mut decoder) => decoder.decode(text, true).map_err(str::to_owned),
-        None => utf8(text),
-    }
-}
-
-/// Decodes UTF-16 that arrives in pieces.
-#[derive(Debug)]
-pub struct Utf16Decoder {
-    unit: fn([u8; 2]) -> u16,
-    /// The start of a character whose end is in the next piece.
-    rest: Vec<u8>,
-}
-
-impl Utf16Decoder {
-    /// `None` for the mark of UTF-8.
-    pub fn new(mark: ByteOrderMark) -> Option<Self> {
-        let unit: fn([u8; 2]) -> u16 = match mark {
-            ByteOrderMark::Utf16Little => u16::from_le_bytes,
-            ByteOrderMark::Utf16Big => u16::from_be_bytes,
-            ByteOrderMark::Utf8 => return None,
-        };
-        Some(Self { unit, rest: Vec::new() })
-    }
-
-    pub fn decode(&mut self, piece: &[u8], is_last: bool) -> Result<String, &'static str> {
-        self.rest.extend_from_slice(piece);
-        let mut units: Vec<u16> = self.rest.as_chunks().0.iter().copied().map(self.unit).collect();
-        units.pop_if(|last| (0xd800..0xdc00).contains(last));
-        self.rest.drain(..2 * units.len());
-        let text = String::from_utf16(&units).ok().filter(|_| !is_last || self.rest.is_empty());
-        text.ok_or("invalid UTF-16 after a UTF-16 byte-order mark; save it as UTF-8")
-    }
-}
-
-fn utf8(text: &[u8]) -> Result<String, String> {
-    if let Some(encoding) = unmarked_utf16(text) {
-        return Err(format!(
-            "the encoding is {encoding}; 'iconv -f {encoding} -t UTF-8' converts it to UTF-8"
-        ));
-    }
-    match std::str::from_utf8(text) {
-        Ok(text) => Ok(text.to_owned()),
-        Err(error) => {
-            let line = 1 + text[..error.valid_up_to()].iter().filter(|&&byte| byte == b'\n').count();
-            Err(format!(
-                "line {line} is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it"
-            ))
-        }
-    }
 }
 
 #[cfg(test)]
@@ -189,26 +101,16 @@ mod tests {
     }
 
     #[test]
-    fn unmarked_encodings_are_rejected_with_line_and_remedy() {
-        for (bytes, named) in [
-            (&b"a\nb\nK\xf6ln"[..], ["line 3", "WINDOWS-1252"]),
-            (b"a\0b\0", ["UTF-16LE", "iconv"]),
-            (b"\0a\0b", ["UTF-16BE", "iconv"]),
-            (b"\xff\xfea\0b", ["UTF-16", "save it as UTF-8"]),
-            (b"\xff\xfe\x00\xd8", ["UTF-16", "save it as UTF-8"]),
+    fn other_encodings_are_rejected_with_line_and_remedy() {
+        for (bytes, line) in [
+            (&b"a\nb\nK\xf6ln"[..], 3),
+            (b"a\0b\0", 1),
+            (b"\0a\0b", 1),
+            (b"\xff\xfea\0\n\0b", 2),
+            (b"\xff\xfe\x00\xd8", 1),
+            (b"\xff\xfe\0\0a\0\0\0", 1),
         ] {
-            let error = decode(bytes).unwrap_err();
-            assert!(named.iter().all(|named| error.contains(named)), "{error}");
+            assert_eq!(decode(bytes), Err(format!("line {line} {NOT_UTF8}")), "{bytes:x?}");
         }
-    }
-
-    #[test]
-    fn a_partial_byte_order_mark_needs_more_input() {
-        assert!(
-            ByteOrderMark::may_follow(b"")
-                && ByteOrderMark::may_follow(b"\xef\xbb")
-                && ByteOrderMark::may_follow(b"\xff")
-        );
-        assert!(!ByteOrderMark::may_follow(b"a") && !ByteOrderMark::may_follow(b"\xef\xbb\xbf"));
     }
 }

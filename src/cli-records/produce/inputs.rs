@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, anyhow};
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_storage::disk::descriptor_budget;
 
 use super::request::{Job, Request};
 use crate::write::decompress::{IfCompressed, check_format, check_zeros};
-use crate::write::encoding::{reject_tar, reject_utf16};
+use crate::write::encoding::{has_utf16_mark, reject_tar, reject_utf16};
 use crate::write::parser::Syntax;
 use crate::write::rotation;
 use crate::write::signatures::Compressed;
@@ -123,7 +122,7 @@ fn check_head(source: &Source, syntax: &Syntax, if_compressed: IfCompressed) -> 
         let decoded = compression.map(|format| source.peek_decoded(format));
         reject_tar(&source.name, decoded.as_ref().unwrap_or(&head), source.path(), compression)?;
     }
-    let is_decoded = syntax.structure.is_some() && ByteOrderMark::of(&head).is_some();
+    let is_decoded = syntax.structure.is_some() && has_utf16_mark(&head);
     if syntax.splitter.reads_text() && !is_decoded { reject_utf16(&source.name, &head) } else { Ok(()) }
 }
 

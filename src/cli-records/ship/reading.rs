@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use klamm_cli_base::format::input::Resume;
 use klamm_cli_base::output::Severity;
 use klamm_cli_base::schemas::Encoder;
-use klamm_cli_base::text_file::ByteOrderMark;
+use klamm_cli_base::text_file::UTF8_MARK;
 use klamm_types::plural;
 
 use super::content::{Content, FileError, Found, line_count};
@@ -378,7 +378,7 @@ fn whole_lines(bytes: &[u8]) -> &[u8] {
 }
 
 fn without_mark(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(bytes)
+    bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes)
 }
 
 fn without_zeros(bytes: &[u8]) -> &[u8] {

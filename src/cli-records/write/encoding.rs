@@ -1,10 +1,11 @@
-//! Detects byte-order marks, UTF-16, tar archives, binary files and indented JSON from the first bytes of an input.
+//! Tells from the first bytes of an input that it has no lines: UTF-16, tar archives, binary files and indented JSON.
 //!
 //! These heuristics apply only to input that is read as lines of text. With other delimiters, any bytes are valid.
 
+use encoding_rs::{Encoding, UTF_8};
 use klamm_cli_base::format::input::Splitter;
 use klamm_cli_base::output::Severity;
-use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
+use klamm_cli_base::text_file::UTF8_MARK;
 use klamm_types::shell_word;
 
 use super::parser::Syntax;
@@ -58,11 +59,21 @@ pub(crate) fn reject_tar(
     )
 }
 
+pub(crate) fn has_utf16_mark(head: &[u8]) -> bool {
+    Encoding::for_bom(head).is_some_and(|(encoding, _)| encoding != UTF_8)
+}
+
+/// Whether more bytes could complete a byte-order mark.
+pub(crate) fn may_become_mark(head: &[u8]) -> bool {
+    matches!(head, [] | [0xef | 0xfe | 0xff] | [0xef, 0xbb])
+}
+
 /// Rejects UTF-16 input, of which every line would be garbled. `head` is the start of the input.
 pub(crate) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
-    let (verb, encoding) = match (ByteOrderMark::of(head), unmarked_utf16(head)) {
-        (Some(ByteOrderMark::Utf16Little | ByteOrderMark::Utf16Big), _) => ("is", "UTF-16"),
-        (_, Some(encoding)) if has_wide_line_ends(head) => ("looks like", encoding),
+    let (verb, encoding) = match head {
+        _ if has_utf16_mark(head) => ("is", "UTF-16"),
+        [1..=0x7f, 0, 1..=0x7f, 0, ..] if has_wide_line_ends(head) => ("looks like", "UTF-16LE"),
+        [0, 1..=0x7f, 0, 1..=0x7f, ..] if has_wide_line_ends(head) => ("looks like", "UTF-16BE"),
         _ => return Ok(()),
     };
     anyhow::bail!(
@@ -99,7 +110,7 @@ pub(crate) fn examine_lines(name: &str, head: &[u8], syntax: &Syntax) -> Option<
 
 /// The error for an input that begins with a JSON object or array of several lines.
 pub(crate) fn indented_json(name: &str, head: &[u8]) -> Option<String> {
-    let head = head.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(head);
+    let head = head.strip_prefix(UTF8_MARK).unwrap_or(head);
     let mut lines = head.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
     let remedy = match (lines.next()?, lines.next()?) {
         (b"{", [b'"', rest @ ..]) if rest.contains(&b':') => "'jq -c .' puts each object on one line",
@@ -125,7 +136,7 @@ fn not_text(name: &str, head: &[u8]) -> Option<String> {
     (head.contains(&0) || is_garbled).then(|| {
         format!(
             "{name} looks binary but is being split into lines; use -D '' to send the file as one record, or -D \
-             '\\0' to split it at NUL bytes"
+             '\\0' to split it at NUL bytes; if it is UTF-16, 'iconv -f UTF-16LE -t UTF-8' converts it"
         )
     })
 }

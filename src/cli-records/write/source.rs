@@ -8,9 +8,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use encoding_rs::{Decoder, Encoding, UTF_8};
 use indicatif::ProgressBar;
 use klamm_cli_base::exit::in_one_line;
-use klamm_cli_base::text_file::Utf16Decoder;
+use klamm_cli_base::text_file::NOT_UTF8;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -51,7 +52,7 @@ pub(crate) struct Source {
     pub(crate) compression: Option<Compressed>,
     /// Writes to `file`, until that has ended.
     decompression: Option<Decompression>,
-    utf16: Option<Utf16Decoder>,
+    utf16: Option<Decoder>,
     /// How much more may be read.
     remaining: u64,
     last_read_bytes: usize,
@@ -138,15 +139,26 @@ impl Source {
         Ok(())
     }
 
-    /// Makes the unconsumed bytes and all later ones UTF-8.
-    pub(crate) fn decode(&mut self, decoder: Utf16Decoder) -> io::Result<()> {
-        self.utf16 = Some(decoder);
+    /// Consumes a byte-order mark. After that of UTF-16, the unconsumed bytes and all later ones are decoded.
+    pub(crate) fn follow_mark(&mut self) -> io::Result<()> {
+        let Some((encoding, length)) = Encoding::for_bom(self.bytes().0) else { return Ok(()) };
+        self.consume(length);
+        self.utf16 = (encoding != UTF_8).then(|| encoding.new_decoder_without_bom_handling());
         self.decode_from(self.start)
     }
 
     fn decode_from(&mut self, start: usize) -> io::Result<()> {
         let Some(decoder) = &mut self.utf16 else { return Ok(()) };
-        let text = decoder.decode(&self.buffer[start..self.end], self.is_at_end).map_err(io::Error::other)?;
+        let bytes = &self.buffer[start..self.end];
+        let mut text = String::with_capacity(decoder.max_utf8_buffer_length(bytes.len()).unwrap_or_default());
+        let (_, _, is_invalid) = decoder.decode_to_string(bytes, &mut text, self.is_at_end);
+        if self.is_at_end {
+            // It must not be used again.
+            self.utf16 = None;
+        }
+        if is_invalid {
+            return Err(io::Error::other(format!("the input {NOT_UTF8}")));
+        }
         self.end = start + text.len();
         self.buffer.resize(self.buffer.len().max(self.end), 0);
         self.buffer[start..self.end].copy_from_slice(text.as_bytes());

@@ -505,7 +505,7 @@ fn read_file(path: &Path) -> anyhow::Result<Vec<u8>> {
 fn parse_properties(path: &Path, bytes: &[u8]) -> anyhow::Result<properties::Pairs> {
     let name = path.display();
     let wrong = |error: ConfigError| bad_file(format!("{name}: {error}"));
-    if text_file::ByteOrderMark::of(bytes).is_some() || text_file::unmarked_utf16(bytes).is_some() {
+    if text_file::needs_decoding(bytes) {
         let text = text_file::decode(bytes).map_err(|why| bad_file(format!("{name}: {why}")))?;
         return properties::parse(&text).map_err(wrong);
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use klamm_cli_admin::check::{Finding, NodeReview};
-use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
+use klamm_cli_base::text_file::{UTF8_MARK, needs_decoding};
 use klamm_config::properties::Pairs;
 use klamm_config::{BrokerConfig, ConfigError, Layers, Warning, is_ignored_plugin};
 use klamm_node::embedded::unwritable_partition;
@@ -79,9 +79,9 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
 
 /// Java takes UTF-8's mark for a part of the first line, which does no harm if that has no key.
 fn is_misread_by_java(bytes: &[u8]) -> bool {
-    match bytes.strip_prefix("\u{feff}".as_bytes()) {
+    match bytes.strip_prefix(UTF8_MARK) {
         Some(rest) => !matches!(rest.first(), Some(b'#' | b'!' | b'\r' | b'\n')),
-        None => ByteOrderMark::of(bytes).is_some() || unmarked_utf16(bytes).is_some(),
+        None => needs_decoding(bytes),
     }
 }
 

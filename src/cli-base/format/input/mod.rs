@@ -16,7 +16,7 @@ use super::json;
 use super::output::{number_form, text_form};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
 use super::{InputHeader, InputRecord};
-use crate::text_file::ByteOrderMark;
+use crate::text_file::UTF8_MARK;
 
 /// The result of parsing the start of a buffer.
 #[derive(Debug, PartialEq, Eq)]
@@ -251,7 +251,7 @@ fn take_json(bytes: &[u8], is_last: bool, has_schemas: (bool, bool)) -> Take<'_>
         None => return Take::Incomplete,
     };
     // Concatenated files each have their own byte-order mark.
-    let line = line.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(line);
+    let line = line.strip_prefix(UTF8_MARK).unwrap_or(line);
     match line.trim_ascii() {
         b"" => return Take::Skip(taken),
         b"{" | b"[" => {
@@ -360,7 +360,7 @@ impl InputFormat {
 
     fn cannot_begin_with_bom(&self) -> bool {
         match self.steps.first() {
-            Some(Step::Literal(literal)) => !literal.starts_with(&ByteOrderMark::Utf8.bytes()[..1]),
+            Some(Step::Literal(literal)) => !literal.starts_with(&UTF8_MARK[..1]),
             Some(Step::Text { form, .. }) => !matches!(form, Form::Matching(_) | Form::Text(TextForm::Raw)),
             step => step.is_some_and(Step::is_text),
         }

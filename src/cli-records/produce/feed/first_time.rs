@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use klamm_cli_base::text_file::ByteOrderMark;
+use klamm_cli_base::text_file::UTF8_MARK;
 
 use super::{Feed, Input};
 use crate::write::decompress::IfCompressed;
@@ -73,7 +73,7 @@ impl Feed<'_> {
             }
             while !source.bytes().1 && source.fill(SEARCHED_BYTES_MAX).unwrap_or(false) {}
             let (bytes, is_last) = source.bytes();
-            let text = bytes.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(bytes);
+            let text = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
             Parser::new(self.syntax, None, false).take(text, is_last, search).ok()?;
             searched += bytes.len();
             if search.is_stopped() || !is_last || searched >= SEARCHED_BYTES_MAX {

@@ -6,12 +6,13 @@ use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
 use klamm_cli_base::format::input::Splitter;
 use klamm_cli_base::output::Severity;
-use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
+use klamm_cli_base::text_file::UTF8_MARK;
 
 use super::{Feed, Input, WRITER_EXIT_MS};
 use crate::write::decompress::{IfCompressed, reject_nested};
 use crate::write::encoding::{
-    HEAD_BYTES, examine_lines, indented_json, may_become_tar, reject_tar, reject_utf16,
+    HEAD_BYTES, examine_lines, has_utf16_mark, indented_json, may_become_mark, may_become_tar, reject_tar,
+    reject_utf16,
 };
 use crate::write::parser::{Parser, Survey, Syntax, is_array};
 use crate::write::session::Session;
@@ -45,10 +46,7 @@ impl Feed<'_> {
         let mut parser = Parser::new(self.syntax, None, false);
         let mut survey = Survey::default();
         source.fill(0).ok()?;
-        if let Some(mark) = ByteOrderMark::of(source.bytes().0) {
-            source.consume(mark.bytes().len());
-            Utf16Decoder::new(mark).map_or(Ok(()), |decoder| source.decode(decoder)).ok()?;
-        }
+        source.follow_mark().ok()?;
         loop {
             let (bytes, is_last) = source.bytes();
             let length = parser.survey(bytes, is_last, &mut survey)?;
@@ -103,7 +101,7 @@ impl Feed<'_> {
         if !splitter.skips_bom() {
             return Ok(true);
         }
-        if !is_last && ByteOrderMark::may_follow(bytes) {
+        if !is_last && may_become_mark(bytes) {
             return Ok(false);
         }
         if self.syntax.expects_plain_lines {
@@ -112,12 +110,8 @@ impl Feed<'_> {
             }
             reject_tar(&source.name, bytes, source.path(), source.compression)?;
         }
-        let mark = ByteOrderMark::of(bytes);
-        if let Some((mark, decoder)) = mark.zip(mark.and_then(Utf16Decoder::new))
-            && structure.is_some()
-        {
-            source.consume(mark.bytes().len());
-            return source.decode(decoder).map(|()| true).with_context(|| source.name.clone());
+        if structure.is_some() && has_utf16_mark(bytes) {
+            return source.follow_mark().map(|()| true).with_context(|| source.name.clone());
         }
         if splitter.reads_text() {
             let head = &bytes[..bytes.len().min(HEAD_BYTES)];
@@ -136,8 +130,8 @@ impl Feed<'_> {
                 None => {}
             }
         }
-        if mark == Some(ByteOrderMark::Utf8) {
-            source.consume(ByteOrderMark::Utf8.bytes().len());
+        if bytes.starts_with(UTF8_MARK) {
+            source.consume(UTF8_MARK.len());
         }
         Ok(true)
     }

@@ -12,6 +12,7 @@ use std::thread;
 use klamm_cli_base::format::input::{Delimited, Splitter};
 use klamm_cli_base::format::{InputHeader, InputRecord};
 use klamm_cli_base::schemas::Encoder;
+use klamm_cli_base::text_file::UTF8_MARK;
 
 use super::{Parser, Place, Receiver, State, Taken};
 use crate::write::error::SendError;
@@ -83,7 +84,7 @@ impl Parser<'_> {
             let Some(last) = memchr::memmem::rfind(share, terminator) else { continue };
             let end = start + last + terminator.len();
             // The reader of CSV would drop a mark at the start of a part.
-            if !bytes[end..].starts_with("\u{feff}".as_bytes()) {
+            if !bytes[end..].starts_with(UTF8_MARK) {
                 parts.push(start..end);
                 start = end;
             }

@@ -40,6 +40,8 @@ fn binary_lines_are_sent_with_one_warning() {
     assert!(message.contains("binary") && message.lines().count() == 1, "{message}");
     assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
     assert_eq!(dir.consume("t", "%o"), "01");
+    let unmarked = Vec::from_iter("Köln\n".encode_utf16().flat_map(u16::to_le_bytes));
+    assert!(dir.produce(&["wide"], &unmarked).contains("iconv -f UTF-16LE -t UTF-8"));
 }
 
 #[test]

@@ -5,17 +5,17 @@ use std::borrow::Cow;
 use csv::ByteRecord;
 use klamm_cli_base::csv::unescaped;
 use klamm_cli_base::schemas::FieldTypes;
+use klamm_cli_base::text_file::{NOT_UTF8, UTF8_MARK};
 use klamm_json::{scan, write_string};
 use klamm_types::plural;
 
+use super::Table;
 use super::rows::{has_stray_quote, line_count};
 use super::types::{self, ColumnType, Evidence, Wanted};
-use super::{NOT_UTF8, Table};
 
 const NESTED_DEPTH_MAX: usize = 200;
 /// The last day of the year 9999, in days since 1970.
 const DAYS_MAX: f64 = 2_932_896.0;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 #[derive(Clone, PartialEq)]
 pub(super) struct Column {
@@ -59,7 +59,7 @@ pub(super) fn has_width(row: &ByteRecord, width: usize) -> bool {
 /// Whether the row has the header's names, as where several files are joined.
 pub(super) fn has_names(table: &Table<'_>, row: &ByteRecord) -> bool {
     fn name(cell: &[u8]) -> &[u8] {
-        match cell.strip_prefix(BYTE_ORDER_MARK) {
+        match cell.strip_prefix(UTF8_MARK) {
             // After the mark, the parser has taken the quotes for text.
             Some([b'"', name @ .., b'"'] | name) => name,
             None => cell.trim_ascii(),
@@ -75,7 +75,7 @@ pub(super) fn repeats_header(table: &Table<'_>, row: &ByteRecord) -> bool {
 }
 
 pub(super) fn begins_file(row: &ByteRecord) -> bool {
-    row.as_slice().starts_with(BYTE_ORDER_MARK)
+    row.as_slice().starts_with(UTF8_MARK)
 }
 
 /// Fails if the row that is written as `text` does not have the table's form.

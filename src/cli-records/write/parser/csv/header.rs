@@ -1,12 +1,13 @@
 //! Finds the separator and the header in the first rows of a file, as spreadsheets save it.
 
 use klamm_cli_base::csv::{SEPARATORS, named_separator};
+use klamm_cli_base::text_file::NOT_UTF8;
 use klamm_types::plural;
 
 use super::first_row::{self, Verdict};
 use super::rows::line_count;
 use super::sample::{Row, Sample, TITLE_ROWS_MAX, names_of};
-use super::{CsvOptions, Layout, NOT_UTF8};
+use super::{CsvOptions, Layout};
 
 /// The number of rows that are examined.
 const SAMPLE_ROWS: usize = 40;

@@ -26,8 +26,6 @@ use crate::write::error::SendError;
 const MIXED_COLUMNS_MAX: usize = 10;
 /// How much of a cell a message quotes.
 const QUOTED_COLUMNS_MAX: usize = 40;
-const NOT_UTF8: &str =
-    "is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it";
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CsvOptions {
