@@ -26,6 +26,6 @@ pub use bootstrap::topics::{BootstrapTopic, BootstrapTopicError};
 pub use bootstrap::users::{BootstrapUser, BootstrapUserError, BootstrapUsers};
 pub use error::{StartError, StopError};
 pub use klamm_controller::supported_features;
-pub use klamm_server::{AuditFile, AuditLog, AuditTarget, NamedSchema, SchemaValidator};
+pub use klamm_server::{AuditFile, AuditLog, AuditTarget, NamedSchema, Opening, SchemaValidator};
 pub use running::{Ready, RunningNode};
 pub use start::{ListenerSource, NodeOptions, SecurityFlag, SecurityFlags, StartReview, WeakerStart};

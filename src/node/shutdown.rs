@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use klamm_server::Stopped;
 use klamm_storage::LogDirectories;
-use klamm_storage::last_command::{LastCommand, files_checksum};
+use klamm_storage::last_command::LastCommand;
 use tracing::{info, warn};
 
 use crate::error::StopError;
@@ -19,7 +19,8 @@ pub(crate) fn mark_clean(
     broker_epoch: i64,
 ) -> Result<(), StopError> {
     let all = directories.all().len() + directories.failed().len();
-    let last_command = last_command.map(|it| completed(it, directories, broker_epoch));
+    // The epoch is final only once the controller has closed its log.
+    let last_command = last_command.map(|it| LastCommand { broker_epoch, ..it });
     let clean = directories.finish_clean(&points, broker_epoch, last_command.as_ref());
     if clean < all {
         warn!("{} of {all} log directories are not marked clean", all - clean);
@@ -27,13 +28,4 @@ pub(crate) fn mark_clean(
     }
     info!("stopped; every log directory is clean");
     Ok(())
-}
-
-/// Adds what is final only once the controller has closed its log. A command has one directory.
-fn completed(last: LastCommand, directories: &LogDirectories, broker_epoch: i64) -> LastCommand {
-    let directory = directories.all().first().filter(|_| last.idle_until_ms > 0);
-    match directory.and_then(|it| files_checksum(&*it.context().disk, it.path()).ok()) {
-        Some(files_checksum) => LastCommand { broker_epoch, files_checksum, ..last },
-        None => LastCommand { broker_epoch, idle_until_ms: 0, ..last },
-    }
 }

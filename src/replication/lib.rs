@@ -10,6 +10,7 @@ mod error_codes;
 pub mod fetch_session;
 mod fetcher;
 pub mod fetchers;
+mod first_use;
 pub mod follower;
 pub mod follower_session;
 pub mod leader;
@@ -31,6 +32,7 @@ pub use divergence::{Relation, Resume};
 pub use fetch_session::{FetchItem, Outcome, SessionCache, TopicKey};
 pub use fetcher::FetcherContext;
 pub use fetchers::Fetchers;
+pub use first_use::Opening;
 pub use follower::{FetchPosition, FetchedData, FollowerAppend};
 pub use leader::{
     AlterPartitionOutcome, BrokerStatus, CommittedIsr, FollowerFetchError, IsrParams, IsrProposal, Leader,

@@ -5,6 +5,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use klamm_storage::Recovered;
+use klamm_types::TopicPartition;
+use tracing::info;
+
+use crate::absent_logs::log_emptied;
 use klamm_types::{ByteSize, plural};
 
 /// The totals of one log directory.
@@ -55,6 +59,16 @@ impl Recoveries {
 
     pub(super) fn by_directory(self) -> impl Iterator<Item = (PathBuf, Recovery)> {
         self.0.into_iter()
+    }
+}
+
+/// Reports what opening a log has changed.
+pub(crate) fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
+    if recovered.had_no_segment {
+        log_emptied(id);
+    }
+    if let Some(error) = &recovered.error {
+        info!(partition = %id, bytes = recovered.bytes_truncated, segments = recovered.segments_dropped, "recovered; truncated after the last valid batch: {error}");
     }
 }
 

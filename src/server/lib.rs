@@ -39,6 +39,8 @@ mod tasks;
 mod telemetry;
 mod transactions;
 
+pub use klamm_replication::Opening;
+
 pub use self::access::audit_log::{AuditFile, AuditLog, AuditTarget};
 pub use self::access::authentication::{Authenticator, SaslConfig, SaslConfigError};
 pub use self::access::certificates::{Certificates, ListenerTlsError, OutgoingOptions};

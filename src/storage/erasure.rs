@@ -18,6 +18,7 @@ use crate::disk::{Access, Disk, Permissions, replace_file};
 use crate::error::StorageError;
 use crate::index_builder::IndexBuilder;
 use crate::kept::suffixed;
+use crate::last_command::LastCommand;
 use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, Suffix, file_name, parse_file_name};
 use crate::options::LogOptions;
 use crate::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
@@ -134,6 +135,10 @@ impl StoredSegment {
         let path = self.path(Suffix::Log);
         let draft = suffixed(&path, DRAFT_SUFFIX);
         let indexes = self.write_draft(&draft, choose)?;
+        if let Some(directory) = self.dir.parent() {
+            // Smaller segments may make compaction due.
+            LastCommand::withdraw(&*self.disk, directory).map_err(StorageError::io("write in", directory))?;
+        }
         self.swap(&draft, indexes).map_err(StorageError::io("replace", &path))?;
         // A stale index is not used, and 'verify --repair' rebuilds it.
         let _ = self.rebuild_time_ranges();

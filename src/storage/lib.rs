@@ -64,7 +64,7 @@ pub use copy_space::{Demand, NoSpace, Reserve};
 pub use damage::{Damage, DamageKind, describe_offsets};
 pub use deletions::DeletionQueue;
 pub use directories::LogDirectories;
-pub use directory::{DirectoryError, Headroom, HeadroomFor, LogDirectory, PlannedLog};
+pub use directory::{DeferredLog, DirectoryError, Headroom, HeadroomFor, LogDirectory, PlannedLog};
 pub use disk::{Disk, DiskFile, FileKind, RealDisk, Region};
 pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, disk_full_hint};
 pub use guard::{DirectoryHealth, GuardedDisk, is_refusal};

@@ -11,7 +11,7 @@ use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
 use klamm_net::in_process::{self, BrokerEnd};
 use klamm_net::outgoing::Dialed;
 use klamm_net::socket::Socket;
-use klamm_server::{Expiry, Work};
+use klamm_server::{Expiry, Opening, Work};
 use nix::unistd::geteuid;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use super::error::EmbeddedError;
 use super::holder::LockHolder;
-use super::preflight::unwritable_partition;
+use super::preflight::{is_writable, unwritable_at_start, unwritable_partition};
 use super::{Outcome, Purpose, preview};
 use crate::error::StartError;
 use crate::running::RunningNode;
@@ -62,26 +62,39 @@ type Started = Result<Option<(RunningNode, LockHolder)>, EmbeddedError>;
 impl Broker {
     /// Starts a broker without a listener in the background, unless another process gets the lock first.
     pub(super) fn start(dir: &Path, purpose: Purpose) -> Result<Self, EmbeddedError> {
-        Self::without_listener(dir, purpose, Expiry::OfEarlierRecords)
+        Self::without_listener(dir, purpose, Expiry::OfEarlierRecords, Opening::AtFirstUse { is_writable })
     }
 
     /// Like [`Self::start`], for a command that may already have written through another broker.
     pub(super) fn succeed(dir: &Path, purpose: Purpose) -> Result<Self, EmbeddedError> {
-        Self::without_listener(dir, purpose, Expiry::BySizeOnly)
+        // The broker of a preview cannot leave word that a log needs a full start.
+        let opening =
+            if purpose == Purpose::Preview { Opening::AtStart } else { Opening::AtFirstUse { is_writable } };
+        Self::without_listener(dir, purpose, Expiry::BySizeOnly, opening)
     }
 
-    fn without_listener(dir: &Path, purpose: Purpose, expiry: Expiry) -> Result<Self, EmbeddedError> {
-        if let Some(unwritable) = unwritable_partition(dir) {
+    fn without_listener(
+        dir: &Path,
+        purpose: Purpose,
+        expiry: Expiry,
+        opening: Opening,
+    ) -> Result<Self, EmbeddedError> {
+        let unwritable = match opening {
+            Opening::AtStart => unwritable_partition(dir),
+            Opening::AtFirstUse { .. } => unwritable_at_start(dir),
+        };
+        if let Some(unwritable) = unwritable {
             return Err(unwritable.into());
         }
         let config = config(dir, Layers::default())?;
         let config = if purpose == Purpose::Writing { config } else { config.for_reader() };
         let dir = dir.to_owned();
         Self::spawn(expiry, async move || {
+            let options = NodeOptions { listens: false, opening, ..NodeOptions::new(config) };
             let started = if purpose == Purpose::Preview {
-                preview::start(&dir, config).await.map(|node| Some((node?, LockHolder::without_socket())))
+                preview::start(&dir, options).await.map(|node| Some((node?, LockHolder::without_socket())))
             } else {
-                LockHolder::try_start(NodeOptions { listens: false, ..NodeOptions::new(config) }).await
+                LockHolder::try_start(options).await
             };
             started.or_else(|error| start_failed(&dir, error))
         })
@@ -191,7 +204,7 @@ async fn serve(
             },
             request = holder.next() => holder.handle(request, &mut node),
             _ = &mut housekeeping => break StopReason::Finished,
-            // The shutdown reports the failure.
+            // The shutdown reports a failure. If a log only needs a full start, the next connection causes one.
             () = node.failed() => break StopReason::Replaced,
         }
         if holder.is_release_requested() {

@@ -2,14 +2,16 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use klamm_storage::checkpoint::{
     JOURNAL_FILES, LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, SECURED_BY_FILE,
     TOPIC_DEFAULTS_FILE,
 };
 use klamm_storage::disk::{OpenDirectory, is_shared_mode};
+use klamm_storage::last_command::LastCommand;
 use klamm_storage::tier_file::TIER_FILE;
-use klamm_storage::{Disk as _, PartitionDir, RealDisk};
+use klamm_storage::{DirKind, Disk as _, PartitionDir, RealDisk};
 use nix::errno::Errno;
 use nix::fcntl::AtFlags;
 use nix::unistd::{AccessFlags, faccessat, geteuid};
@@ -26,17 +28,38 @@ pub struct UnwritablePartition {
 }
 
 pub fn unwritable_partition(dir: &Path) -> Option<UnwritablePartition> {
+    unwritable_after(None, dir)
+}
+
+/// Like [`unwritable_partition`], but leaves the logs that stay closed to [`is_writable`].
+pub(super) fn unwritable_at_start(dir: &Path) -> Option<UnwritablePartition> {
+    unwritable_after(LastCommand::read(&*RealDisk::new(), dir).ok().flatten().as_ref(), dir)
+}
+
+/// False only if a start would refuse the folder.
+pub(super) fn is_writable(folder: &Path) -> bool {
+    let (Some(dir), Some(name)) = (folder.parent(), folder.file_name()) else { return true };
+    !OpenDirectory::keep(dir).is_ok_and(|directory| is_denied(&directory, name, AccessFlags::X_OK))
+}
+
+fn is_denied(directory: &Arc<OpenDirectory>, name: impl AsRef<Path>, access: AccessFlags) -> bool {
+    faccessat(directory, name.as_ref(), access | AccessFlags::W_OK, AtFlags::AT_EACCESS) == Err(Errno::EACCES)
+}
+
+fn unwritable_after(last_command: Option<&LastCommand>, dir: &Path) -> Option<UnwritablePartition> {
     let directory = OpenDirectory::keep(dir).ok()?;
-    let is_denied = |name: &str, access| {
-        faccessat(&directory, name, access | AccessFlags::W_OK, AtFlags::AT_EACCESS) == Err(Errno::EACCES)
-    };
+    let is_denied = |name: &str, access| is_denied(&directory, name, access);
     if is_denied(".", AccessFlags::X_OK) {
         return None;
     }
     let disk = RealDisk::new();
+    let is_opened = |log: PartitionDir| {
+        log.kind != DirKind::Current
+            || last_command.is_none_or(|last| last.deferrable(&log.partition).is_none())
+    };
     let is_unwritable_partition = |name: &String| {
         let path = dir.join(name);
-        PartitionDir::parse(&path).is_some()
+        PartitionDir::parse(&path).is_some_and(is_opened)
             && is_denied(name, AccessFlags::X_OK)
             && !matches!(disk.stat(&path.join(PARTITION_METADATA_FILE)), Ok(None))
     };

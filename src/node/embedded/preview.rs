@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use klamm_config::BrokerConfig;
 use klamm_observe::HeldLines;
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::disk::{LockFile, OverlayDisk};
@@ -29,14 +28,13 @@ pub(super) fn has_holder(dir: &Path) -> bool {
 }
 
 /// `None` if another process has used the directory meanwhile. The start may then have taken half of a change for damage.
-pub(super) async fn start(dir: &Path, config: BrokerConfig) -> Result<Option<RunningNode>, StartError> {
+pub(super) async fn start(dir: &Path, options: NodeOptions) -> Result<Option<RunningNode>, StartError> {
     let checksum = || files_checksum(&*RealDisk::new(), dir).ok();
     let before = checksum();
     let lines = HeldLines::begin();
     let overlay = OverlayDisk::new();
-    let options =
-        NodeOptions { disk: Arc::<OverlayDisk>::clone(&overlay), listens: false, ..NodeOptions::new(config) };
-    let started = RunningNode::start(options).await;
+    let started =
+        RunningNode::start(NodeOptions { disk: Arc::<OverlayDisk>::clone(&overlay), ..options }).await;
     // Without a limit, a directory that something changes without its lock, such as rsync, would be tried forever.
     let is_outdated = has_holder(dir)
         || (checksum() != before && REPETITIONS.fetch_add(1, Ordering::Relaxed) < REPETITIONS_MAX);

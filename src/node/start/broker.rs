@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klamm_metadata::Image;
 use klamm_net::listener::Listener;
 use klamm_net::quotas::ConnectionLimits;
-use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless, observer};
+use klamm_server::{BrokerOptions, Opening, RunningBroker, crash_detector, leaderless, observer};
 use klamm_storage::{Checkpoint, LogDirectories, OffsetCheckpoints};
 use tokio::sync::watch;
 
@@ -19,6 +19,7 @@ pub(super) struct Parts {
     pub(super) listeners: Vec<Listener>,
     pub(super) connection_limits: ConnectionLimits,
     pub(super) awaits_schemas: bool,
+    pub(super) opening: Opening,
 }
 
 /// The broker serves clients when this returns. It has no registration if it accepts no other nodes.
@@ -26,7 +27,7 @@ pub(super) async fn start(
     opened: Opened,
     parts: Parts,
 ) -> Result<(RunningBroker, Option<Registration>), StartError> {
-    let Parts { listeners, connection_limits, awaits_schemas } = parts;
+    let Parts { listeners, connection_limits, awaits_schemas, opening } = parts;
     write_first_checkpoints(&opened.directories);
     let registration = register(&opened).await?;
     if let Some(backup) = &opened.backup {
@@ -65,6 +66,7 @@ pub(super) async fn start(
         awaits_schemas,
         tier_url,
         producer_ids,
+        opening,
         listeners,
     })
     .await?;

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use klamm_controller::{FoundMetadata, LOST_DIRECTORY, NodeIdentity, RemovedTopics};
 use klamm_server::AbsentDirectory;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
+use klamm_storage::last_command::LastCommand;
 use klamm_storage::{DirKind, Disk, PartitionDir};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
@@ -28,6 +29,8 @@ pub(super) struct StandaloneChecks<'a> {
     pub(super) identity: &'a NodeIdentity,
     pub(super) found: &'a FoundMetadata,
     pub(super) scans: &'a [DirectoryScan],
+    /// Set if the logs that it vouches for stay closed.
+    pub(super) last_command: Option<&'a LastCommand>,
     /// Whether a configured directory is unreadable. It goes offline, and its partitions are not recreated elsewhere.
     pub(super) has_failed_directory: bool,
 }
@@ -91,7 +94,8 @@ impl StandaloneChecks<'_> {
     fn unclaimed_partitions(&self) -> (Vec<(&PartitionDir, Option<Uuid>)>, HashSet<&TopicPartition>) {
         let mut unclaimed = Vec::new();
         let mut emptied = HashSet::new();
-        for log in self.logs().filter(|log| log.kind == DirKind::Current) {
+        for log in self.logs().filter(|log| log.kind == DirKind::Current && !self.is_deferred(&log.partition))
+        {
             let Ok(id) = scan::topic_id(self.disk(), &log.path) else { continue };
             let topic = id.and_then(|id| self.found.image().topic_by_id(id));
             let is_known = topic.is_some_and(|topic| {
@@ -111,6 +115,11 @@ impl StandaloneChecks<'_> {
             }
         }
         (unclaimed, emptied)
+    }
+
+    fn is_deferred(&self, id: &TopicPartition) -> bool {
+        self.last_command.is_some_and(|last| last.deferrable(id).is_some())
+            && self.found.image().partition(id.topic.as_str(), id.partition).is_some()
     }
 
     /// Whether setting `log` aside would leave the partition of its name without a directory.

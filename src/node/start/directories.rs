@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, ControllerError, FoundMetadata, NodeIdentity};
+use klamm_server::Opening;
 use klamm_storage::checkpoint::{
     LOCK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE, render_partition_metadata,
 };
 use klamm_storage::disk::{LockError, replace_file};
+use klamm_storage::last_command::LastCommand;
 use klamm_storage::{DirectoryError, Disk, LogDirectories, StorageError};
 use klamm_types::Uuid;
 use tracing::{error, warn};
@@ -43,14 +45,18 @@ pub(super) fn lock(
     disk: &Arc<dyn Disk>,
     config: &BrokerConfig,
     may_lack_disks: bool,
+    opening: Opening,
 ) -> Result<(LogDirectories, Validated), StartError> {
     let paths = config.all_dirs();
     let is_metadata_separate = paths.len() > config.log_dirs.len();
-    let examine = || examine(disk, config, &paths, may_lack_disks);
-    let unused = validate_before_creating(&**disk, &paths, examine)?;
+    let unused = validate_before_creating(&**disk, &paths, || examine(disk, config, &paths, may_lack_disks))?;
     let used: Vec<PathBuf> = paths.iter().filter(|path| !unused.contains(path)).cloned().collect();
     let mut directories = LogDirectories::open(disk, &used)?;
-    let validated = examine()?;
+    let last_command = match opening {
+        Opening::AtStart => None,
+        Opening::AtFirstUse { .. } => directories.last_command(),
+    };
+    let validated = examine_after(last_command, disk, config, &paths, may_lack_disks)?;
     directories.release(&validated.unused);
     if is_metadata_separate {
         directories.reserve_for_metadata(&config.metadata_log_dir);
@@ -107,6 +113,17 @@ pub(super) fn examine(
     paths: &[PathBuf],
     may_lack_disks: bool,
 ) -> Result<Validated, StartError> {
+    examine_after(None, disk, config, paths, may_lack_disks)
+}
+
+/// The logs that `last_command` vouches for are checked at their first use.
+fn examine_after(
+    last_command: Option<&LastCommand>,
+    disk: &Arc<dyn Disk>,
+    config: &BrokerConfig,
+    paths: &[PathBuf],
+    may_lack_disks: bool,
+) -> Result<Validated, StartError> {
     let scans = scan_all(&**disk, paths, &config.metadata_log_dir)?;
     let is_from_zookeeper = scans.iter().flat_map(|scan| &scan.meta).any(MetaProperties::is_from_zookeeper);
     if is_from_zookeeper && !scans.iter().any(|scan| scan.has_metadata_log) {
@@ -140,6 +157,7 @@ pub(super) fn examine(
             identity: &node_identity,
             found: &found,
             scans: &scans,
+            last_command,
             has_failed_directory: failed > 0,
         }
         .check()?

@@ -23,8 +23,8 @@ use std::sync::Arc;
 use klamm_config::BrokerConfig;
 use klamm_metadata::BrokerEndpoint;
 use klamm_server::{
-    Certificates, ControllerListener, ControllerService, MetricsListener, MetricsSource, OutgoingOptions,
-    SaslConfig, connection_limits, leaderless, observer,
+    Certificates, ControllerListener, ControllerService, MetricsListener, MetricsSource, Opening,
+    OutgoingOptions, SaslConfig, connection_limits, leaderless, observer,
 };
 use klamm_storage::{Disk, LogDirectories, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
@@ -52,6 +52,7 @@ pub struct NodeOptions {
     pub awaits_schemas: bool,
     /// Those of `klamm serve`. A command has none, and leaves the directory's record of them alone.
     pub security_flags: SecurityFlags,
+    pub opening: Opening,
 }
 
 impl NodeOptions {
@@ -64,6 +65,7 @@ impl NodeOptions {
             listens: true,
             awaits_schemas: false,
             security_flags: SecurityFlags::default(),
+            opening: Opening::AtStart,
         }
     }
 }
@@ -90,7 +92,7 @@ impl RunningNode {
     }
 
     async fn open(options: NodeOptions) -> Result<Self, StartError> {
-        let NodeOptions { config, clock, disk, listens, awaits_schemas, security_flags } = options;
+        let NodeOptions { config, clock, disk, listens, awaits_schemas, security_flags, opening } = options;
         let (config, metrics_listener) = if listens {
             MetricsListener::open(config, &clock).map_err(StartError::Metrics)?
         } else {
@@ -106,7 +108,7 @@ impl RunningNode {
         let endpoints = listeners::endpoints(&config, &listeners);
         let prepared = blocking(move || {
             backup::finish_renames(&*disk, &config.metadata_log_dir)?;
-            let (directories, validated) = directories::lock(&disk, &config, listens)?;
+            let (directories, validated) = directories::lock(&disk, &config, listens, opening)?;
             let directories = Arc::new(directories);
             Ok(Prepared {
                 config,
@@ -142,7 +144,7 @@ impl RunningNode {
             });
         }
         let (opened, controller_listener) = open_metadata(discovery, security_flags).await?;
-        let parts = broker::Parts { listeners, connection_limits, awaits_schemas };
+        let parts = broker::Parts { listeners, connection_limits, awaits_schemas, opening };
         let directories = Arc::clone(&opened.directories);
         let (broker, registration) = broker::start(opened, parts).await?;
         directories.note_recovery();

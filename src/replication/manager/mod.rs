@@ -2,12 +2,14 @@
 //! and makes replicas leaders or followers.
 //!
 //! A single caller passes images to [`Partitions::apply`] in order, while lookups continue. A partition is added to the
-//! map once its log is open, and removed before its directory is renamed.
+//! map once its log is open or deferred, and removed before its directory is renamed.
 
+mod deferred;
 mod new_logs;
+mod opening;
 mod removal;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,20 +19,20 @@ use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirect
 use klamm_protocol::Str;
 use klamm_storage::{
     Headroom, HeadroomFor, Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog,
-    Recovered, StorageError,
+    StorageError,
 };
 use klamm_types::{BrokerId, Clock, Offset, TopicName, TopicPartition, Uuid, random};
 use klamm_workers::for_each_parallel;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
 use self::new_logs::NewLogs;
-use self::removal::{Absence, Removal, Stray, rename_as_stray};
-use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir, was_never_created};
+use self::removal::{Absence, Removal, rename_as_stray};
+use super::absent_logs::is_given_up;
+use super::first_use::Opening;
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
-use super::recoveries::Recoveries;
 use super::topic::{Slot, Topic};
 use super::traffic::RemovedCounts;
 
@@ -63,7 +65,14 @@ pub struct Partitions {
     waiting: Mutex<BTreeSet<Uuid>>,
     /// Partitions whose role has changed.
     changed: Mutex<Vec<Arc<Partition>>>,
+    opening_threads: usize,
+    /// Whether any log was left closed at the start.
+    has_deferred: bool,
+    needs_full_start: watch::Sender<bool>,
 }
+
+/// For how many logs it pays to start a thread that opens them, or closes them unchanged.
+const LOGS_PER_THREAD: usize = 8;
 
 /// The effective configuration of each topic, resolved once for all of its partitions.
 type Settings = HashMap<Uuid, Arc<TopicConfig>>;
@@ -91,6 +100,7 @@ impl Partitions {
         clock: Arc<dyn Clock>,
         image: Arc<Image>,
         config: Arc<BrokerConfig>,
+        opening: Opening,
         threads: usize,
     ) -> Result<Self, StorageError> {
         let assigned = |id: &TopicPartition| {
@@ -102,7 +112,7 @@ impl Partitions {
         let (moving, planned): (Vec<_>, Vec<_>) = planned.into_iter().partition(PlannedLog::is_future);
         let context = Arc::new(ReplicaContext::new(node, Arc::clone(&clock)));
         context.follow(&image, &config);
-        let partitions = Self {
+        let mut partitions = Self {
             node,
             context,
             directories,
@@ -118,6 +128,9 @@ impl Partitions {
             preferred: Mutex::default(),
             waiting: Mutex::default(),
             changed: Mutex::default(),
+            opening_threads: threads,
+            has_deferred: false,
+            needs_full_start: watch::Sender::new(false),
         };
         let settings: Settings = image
             .topics()
@@ -125,20 +138,10 @@ impl Partitions {
             .map(|topic| (topic.id, Arc::new(partitions.settings_of(&image, &config, &topic.name))))
             .collect();
         image.topics().iter().for_each(|topic| warn_of_ignored_configs(None, &image, &topic.name));
-        let found = partitions.open_all(&image, &config, &settings, planned, threads)?;
-        // Creating a log removes its entries from the checkpoints.
-        let mut missing = BTreeSet::new();
-        let mut headroom = Headroom::new(HeadroomFor::AllLogs);
-        for topic in image.topics().iter() {
-            let ids = topic.partitions.keys().map(|index| TopicPartition::new(topic.name.clone(), *index));
-            missing.extend(
-                ids.filter(|id| !found.contains_key(id) && !was_never_created(&partitions.directories, id)),
-            );
-            partitions.put(partitions.load_topic(&config, &settings, topic, &found, &mut headroom));
-        }
-        drop(headroom);
-        let online = partitions.all().into_iter().map(|partition| partition.id().clone());
-        log_created(&image, online.filter(|id| missing.contains(id)));
+        let (mut found, planned) = partitions.defer(opening, &image, &config, &settings, planned);
+        partitions.has_deferred = !found.is_empty();
+        found.append(&mut partitions.open_all(&image, &config, &settings, planned)?);
+        partitions.load_topics(&image, &config, &settings, &found);
         moving.into_iter().for_each(|planned| partitions.resume_move(&config, planned));
         partitions.finish(image, config);
         Ok(partitions)
@@ -371,9 +374,14 @@ impl Partitions {
     /// Closes all logs for a clean shutdown on `threads` threads, and returns their checkpoint entries. A log that
     /// fails to close leaves its directory unclean.
     pub fn close(&self, threads: usize) -> Vec<LogCheckpoint> {
-        let points = Mutex::new(Vec::new());
-        // Closing a log takes several syncs in a row.
-        for_each_parallel(self.all(), threads, 2, |partition| {
+        let closed = self.deferred().into_iter().filter(|partition| partition.opened().is_none());
+        let points = Mutex::new(Vec::from_iter(closed.map(|partition| partition.checkpoint.clone())));
+        let topics = Vec::from_iter(self.map.read().by_id.values().cloned());
+        let opened = Vec::from_iter(topics.iter().flat_map(|topic| topic.opened_partitions()));
+        // Closing a log that has changed takes several syncs in a row. The others are seldom worth a thread.
+        let modified = opened.iter().filter(|partition| partition.peek_log(Log::is_modified)).count();
+        let threads = threads.min(modified.max(opened.len() / LOGS_PER_THREAD));
+        for_each_parallel(opened, threads, 1, |partition| {
             let point = partition.with_log_exclusive(|log| {
                 if let Err(error) = log.close_clean() {
                     error!(partition = %partition.id(), "cannot close the log: {error}");
@@ -409,120 +417,19 @@ impl Partitions {
             partition.check_online().is_ok()
                 && !but.is_some_and(|but| std::ptr::eq(but, Arc::as_ptr(partition)))
         };
-        for partition in self.all().into_iter().filter(is_meant) {
-            points.push(partition.peek_log(Log::checkpoint));
-            points.extend(partition.future_checkpoint());
+        let topics = Vec::from_iter(self.map.read().by_id.values().cloned());
+        // One pass, because a deferred log may be opened meanwhile.
+        for slot in topics.iter().flat_map(|topic| &topic.slots) {
+            if let Some(partition) = slot.online() {
+                if is_meant(partition) {
+                    points.push(partition.peek_log(Log::checkpoint));
+                    points.extend(partition.future_checkpoint());
+                }
+            } else if let Slot::Deferred(deferred) = slot {
+                points.push(deferred.checkpoint.clone());
+            }
         }
         write(points)
-    }
-
-    fn open_all(
-        &self,
-        image: &Image,
-        config: &BrokerConfig,
-        settings: &Settings,
-        planned: Vec<PlannedLog>,
-        threads: usize,
-    ) -> Result<BTreeMap<TopicPartition, Slot>, StorageError> {
-        let found = Mutex::new(BTreeMap::new());
-        let refusal = Mutex::new(None::<StorageError>);
-        let recoveries = Mutex::new(Recoveries::default());
-        let strays = Mutex::new(Vec::new());
-        let begun = self.clock.elapsed();
-        for_each_parallel(planned, threads, 8, |planned| {
-            let id = planned.partition().clone();
-            let unclean = Some(planned.directory()).filter(|it| it.clean_broker_epoch().is_none()).cloned();
-            let note = |recovered: &Recovered| {
-                if let Some(directory) = &unclean {
-                    recoveries.lock().note(directory.path(), recovered);
-                }
-            };
-            match self.open_one(image, config, settings, planned, note, &strays) {
-                Some(Ok(partition)) => drop(found.lock().insert(id, Slot::Online(partition))),
-                Some(Err(error)) if error.no_space().is_some() => *refusal.lock() = Some(error),
-                Some(Err(error)) => {
-                    error!(partition = %id, "cannot open the log: {error}");
-                    found.lock().insert(id, Slot::Offline);
-                }
-                None => {}
-            }
-        });
-        self.set_aside(strays.into_inner());
-        if let Some(error) = refusal.into_inner() {
-            return Err(error);
-        }
-        let took_ms = (self.clock.elapsed() - begun).as_millis();
-        for (directory, recovery) in recoveries.into_inner().by_directory() {
-            let directory = directory.display();
-            info!(%directory, "recovered after an unclean shutdown: {recovery} in {took_ms} ms");
-        }
-        Ok(found.into_inner())
-    }
-
-    /// Opens a log on disk; `None` if it is not assigned to this broker. It is then added to `strays`.
-    fn open_one(
-        &self,
-        image: &Image,
-        config: &BrokerConfig,
-        settings: &Settings,
-        planned: PlannedLog,
-        note: impl FnOnce(&Recovered),
-        strays: &Mutex<Vec<(PlannedLog, Stray)>>,
-    ) -> Option<Result<Arc<Partition>, StorageError>> {
-        let id = planned.partition().clone();
-        let owner = match planned.topic_id() {
-            Ok(Some(topic_id)) => image.topic_by_id(topic_id).filter(|topic| topic.name == id.topic),
-            Ok(None) if planned.is_untouched().unwrap_or(true) => image.topic(id.topic.as_str()),
-            // No flush has covered its batches, and they may be those of a deleted topic of the same name.
-            Ok(None) => {
-                strays.lock().push((planned, Stray::WithoutTopicId));
-                return None;
-            }
-            Err(error) => return Some(Err(error)),
-        };
-        let owned = owner.and_then(|topic| Some((topic, topic.partitions.get(&id.partition)?)));
-        let Some((topic, registration)) = owned.filter(|(_, it)| it.replicas.contains(&self.node.0)) else {
-            if planned.is_foreign() {
-                planned.ignore();
-                return None;
-            }
-            strays.lock().push((planned, Stray::Unassigned(Absence::of(owned.is_some()))));
-            return None;
-        };
-        let settings = settings.get(&topic.id).cloned().unwrap_or_default();
-        let options = LogOptions::new(&settings, registration.assignment(), config.producer_id_expiration_ms);
-        let opened = planned.open(options, self.clock.now_ms()).and_then(|(mut log, recovered)| {
-            note(&recovered);
-            log_recovery(&id, &recovered);
-            log.assign_topic_id(topic.id)?;
-            self.note_directory(topic, id.partition, registration, &log);
-            Ok(self.add_partition(&id, topic, registration, settings, log))
-        });
-        Some(opened)
-    }
-
-    /// Builds a topic at startup from the opened logs. A missing log is created unless it may exist in an offline
-    /// directory.
-    fn load_topic(
-        &self,
-        config: &BrokerConfig,
-        settings: &Settings,
-        topic: &TopicImage,
-        found: &BTreeMap<TopicPartition, Slot>,
-        headroom: &mut Headroom,
-    ) -> Topic {
-        let settings = settings.get(&topic.id).cloned().unwrap_or_default();
-        let mut new_logs = NewLogs::of(self, topic, &settings, config, headroom);
-        let loaded = self.build(topic, |index, registration| {
-            let id = TopicPartition::new(topic.name.clone(), index);
-            match found.get(&id) {
-                Some(slot) => slot.clone(),
-                None if may_be_in_offline_dir(&self.directories, self.node, registration) => Slot::Offline,
-                None => new_logs.create(index, registration),
-            }
-        });
-        new_logs.finish(None, &loaded);
-        loaded
     }
 
     /// Applies a new or changed topic.
@@ -537,7 +444,14 @@ impl Partitions {
     ) {
         let current = self.topic_by_id(topic.id);
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
-        let is_here = |index| current.as_ref().is_some_and(|topic| topic.partition(index).is_some());
+        for deferred in current.iter().flat_map(|topic| topic.deferred()) {
+            if topic.partitions.get(&deferred.id().partition) != Some(&deferred.registration) {
+                deferred.open();
+            }
+        }
+        let is_here = |index| {
+            current.as_ref().is_some_and(|it| it.is_deferred(index) || it.partition_if_open(index).is_some())
+        };
         let new = topic.partitions.keys().filter(|index| !is_here(**index));
         let new: Vec<_> = new.map(|index| TopicPartition::new(topic.name.clone(), *index)).collect();
         self.directories.forget(&new);
@@ -548,6 +462,12 @@ impl Partitions {
                 Some(Slot::Online(partition)) => {
                     self.become_leader_or_follower(&partition, registration);
                     Slot::Online(partition)
+                }
+                Some(Slot::Deferred(deferred)) => {
+                    if let Some(partition) = deferred.online() {
+                        self.become_leader_or_follower(partition, registration);
+                    }
+                    Slot::Deferred(deferred)
                 }
                 Some(Slot::Offline)
                     if !is_given_up(&self.directories, self.node, &settings, registration) =>
@@ -562,9 +482,9 @@ impl Partitions {
         new_logs.finish(current.as_deref(), &next);
         let gone = current.iter().flat_map(|topic| topic.slots.iter().enumerate());
         let gone: Vec<_> = gone
-            .filter_map(|(index, slot)| match (slot, next.slots.get(index)) {
-                (Slot::Online(partition), None | Some(Slot::Missing)) => Some(Arc::clone(partition)),
-                _ => None,
+            .filter_map(|(index, slot)| match next.slots.get(index) {
+                None | Some(Slot::Missing) => slot.opened().cloned(),
+                Some(_) => None,
             })
             .collect();
         self.put_without(next, &gone);
@@ -608,12 +528,16 @@ impl Partitions {
 
     fn set_config(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage) {
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
-        for partition in self.topic_by_id(topic.id).iter().flat_map(|topic| topic.online_partitions()) {
-            let assignment =
-                topic.partitions.get(&partition.id().partition).map(PartitionRegistration::assignment);
+        let Some(here) = self.topic_by_id(topic.id) else { return };
+        for (index, slot) in (0..).zip(&here.slots) {
+            let assignment = topic.partitions.get(&index).map(PartitionRegistration::assignment);
             let options =
                 LogOptions::new(&settings, assignment.unwrap_or_default(), config.producer_id_expiration_ms);
-            partition.set_config(Arc::clone(&settings), options);
+            match slot {
+                Slot::Online(partition) => partition.set_config(Arc::clone(&settings), options),
+                Slot::Deferred(deferred) => deferred.set_config(Arc::clone(&settings), options),
+                Slot::Missing | Slot::Offline | Slot::NoSpace(_) => {}
+            }
         }
     }
 
@@ -649,13 +573,4 @@ fn warn_of_ignored_configs(before: Option<&Image>, image: &Image, topic: &TopicN
 fn settings_differ(before: &Image, after: &Image, topic: &TopicName) -> bool {
     let resource = ConfigResource::topic(topic.as_str());
     before.configs(&resource) != after.configs(&resource)
-}
-
-fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
-    if recovered.had_no_segment {
-        log_emptied(id);
-    }
-    if let Some(error) = &recovered.error {
-        info!(partition = %id, bytes = recovered.bytes_truncated, segments = recovered.segments_dropped, "recovered; truncated after the last valid batch: {error}");
-    }
 }

@@ -69,6 +69,10 @@ impl Partitions {
     }
 
     pub(super) fn remove_topic(&self, topic: &TopicImage, removal: Removal) {
+        // Opening proves that a folder is this topic's.
+        for deferred in self.topic_by_id(topic.id).iter().flat_map(|topic| topic.deferred()) {
+            deferred.open();
+        }
         let mut map = self.map.write();
         let removed = map.by_id.remove(&topic.id);
         // A new topic may already have this name.
@@ -82,8 +86,8 @@ impl Partitions {
         drop(map);
         let Some(removed) = removed else { return };
         // This ends all of their flushes at once.
-        removed.online_partitions().for_each(|partition| partition.set_deleted());
-        self.discard_all(removed.online_partitions().map(|it| (it, removal, Absence::NoPartition)));
+        removed.opened_partitions().for_each(|partition| partition.set_deleted());
+        self.discard_all(removed.opened_partitions().map(|it| (it, removal, Absence::NoPartition)));
         self.context.removed_traffic().forget(removed.id);
     }
 

@@ -211,6 +211,7 @@ pub struct Partition {
     context: Arc<ReplicaContext>,
     id: TopicPartition,
     topic_id: Uuid,
+    end_offset_at_opening: Offset,
     leader_epoch: AtomicI32,
     state: AtomicU8,
     config: ArcSwap<TopicConfig>,
@@ -261,6 +262,7 @@ impl Partition {
             context,
             id,
             topic_id,
+            end_offset_at_opening: state.log.log_end_offset(),
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
@@ -421,6 +423,11 @@ impl Partition {
 
     pub fn topic_id(&self) -> Uuid {
         self.topic_id
+    }
+
+    /// The records from here on were written through this broker.
+    pub fn end_offset_at_opening(&self) -> Offset {
+        self.end_offset_at_opening
     }
 
     pub fn leader_epoch(&self) -> LeaderEpoch {

@@ -15,6 +15,7 @@ mod slot;
 mod topics;
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -151,18 +152,32 @@ impl<S: Shard> Coordinators<S> {
                 slot.unload(ErrorCode::NotCoordinator);
             }
         }
-        let mut fresh = Vec::new();
-        for index in topic.into_iter().flat_map(|topic| topic.partitions.keys().copied()) {
-            let Some(epoch) = ours(index).filter(|_| self.slot_at(index).is_err()) else { continue };
-            let Ok(partition) = self.core.partition_as_broker(S::TOPIC, index) else { continue };
-            if partition.leader_epoch() != epoch || !partition.is_leader() {
-                // The partition has not become leader yet; it is loaded when it has.
-                continue;
-            }
-            fresh.push(Arc::new(Slot::new(self, epoch, partition)));
+        let indexes = topic.into_iter().flat_map(|topic| topic.partitions.keys().copied());
+        let indexes = indexes.filter(|index| !self.is_deferred(*index));
+        load::load_all(indexes.filter_map(|index| self.add_slot(index, ours(index)?)).collect());
+    }
+
+    /// The broker of a command leaves only an empty log closed. Its shard has nothing to do before its first request.
+    fn is_deferred(&self, index: i32) -> bool {
+        self.core.partitions.topic(S::TOPIC).is_some_and(|topic| topic.is_deferred(index))
+    }
+
+    /// Returns the slot if it is new. The caller loads it.
+    fn add_slot(&self, index: i32, epoch: LeaderEpoch) -> Option<Arc<Slot<S>>> {
+        if self.slots.read().contains_key(&index) {
+            return None;
         }
-        self.slots.write().extend(fresh.iter().map(|slot| (slot.partition.id().partition, Arc::clone(slot))));
-        load::load_all(fresh);
+        let partition = self.core.partition_as_broker(S::TOPIC, index).ok()?;
+        if partition.leader_epoch() != epoch || !partition.is_leader() {
+            // The partition has not become leader yet; it is loaded when it has.
+            return None;
+        }
+        match self.slots.write().entry(index) {
+            Entry::Occupied(_) => None,
+            Entry::Vacant(entry) => {
+                Some(Arc::clone(entry.insert(Arc::new(Slot::new(self, epoch, partition)))))
+            }
+        }
     }
 
     pub fn all(&self) -> Vec<Arc<Slot<S>>> {
@@ -171,6 +186,13 @@ impl<S: Shard> Coordinators<S> {
 
     /// The shard for one partition of the internal topic.
     pub fn slot_at(&self, partition: i32) -> Result<Arc<Slot<S>>, ErrorCode> {
+        if let Some(slot) = self.slots.read().get(&partition) {
+            return Ok(Arc::clone(slot));
+        }
+        if self.is_deferred(partition) {
+            let epoch = self.core.partition_as_broker(S::TOPIC, partition).map(|it| it.leader_epoch());
+            load::load_all(Vec::from_iter(epoch.ok().and_then(|epoch| self.add_slot(partition, epoch))));
+        }
         self.slots.read().get(&partition).cloned().ok_or(ErrorCode::NotCoordinator)
     }
 

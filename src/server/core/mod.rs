@@ -48,8 +48,8 @@ pub struct Core {
     pub(crate) remote: Arc<remote::RemoteLogs>,
     /// TLS and SASL for connections to other brokers.
     pub inter_broker_options: ConnectionOptions,
-    /// In the broker of a command, each log as it was at the start, by topic id and partition.
-    pub(crate) command_start: Option<BTreeMap<(Uuid, i32), LogAtStart>>,
+    /// `None` unless this is the broker of a command.
+    pub(crate) command_start: Option<CommandStart>,
     /// Whether a command that only reads has started this broker, and no other has written through it.
     pub(crate) has_only_readers: AtomicBool,
     pub(crate) config: ArcSwap<BrokerConfig>,
@@ -68,10 +68,10 @@ pub(crate) struct SpaceWait {
     pub pause: Duration,
 }
 
-pub(crate) struct LogAtStart {
-    pub end_offset: Offset,
-    /// `None` is forever.
-    pub retention_ms: Option<i64>,
+/// The settings that the broker of a command has started with.
+pub(crate) struct CommandStart {
+    pub image: Arc<Image>,
+    pub config: Arc<BrokerConfig>,
 }
 
 /// Why a requested partition is not available on this broker.
@@ -113,15 +113,19 @@ impl Core {
         }
     }
 
-    /// `None` unless this is the broker of a command, and the log existed at its start.
-    pub(crate) fn log_at_start(&self, partition: &Partition) -> Option<&LogAtStart> {
-        self.command_start.as_ref()?.get(&(partition.topic_id(), partition.id().partition))
+    /// The partitions in which retention or compaction may have work. Blocks while it opens those that are due.
+    pub(crate) fn partitions_to_maintain(&self) -> Vec<Arc<Partition>> {
+        if !self.holds_records() {
+            self.partitions.open_due();
+        }
+        self.partitions.all()
     }
 
     /// Whether the broker of a command has appended to the log, and so has to sync it anyway.
     pub(crate) fn has_appended_to(&self, partition: &Partition) -> bool {
-        let end_offset = self.log_at_start(partition).map_or(Offset::ZERO, |log| log.end_offset);
-        partition.peek_log(Log::log_end_offset) > end_offset
+        let before =
+            if self.command_start.is_some() { partition.end_offset_at_opening() } else { Offset::ZERO };
+        partition.peek_log(Log::log_end_offset) > before
     }
 
     /// Where the commands that this broker's log suggests are sent.

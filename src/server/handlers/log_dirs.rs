@@ -39,6 +39,7 @@ type Described = (TopicPartition, ReplicaLogDirs, Option<TierStatus>);
 /// Describes every log directory, including failed ones.
 pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
+    core.partitions.open_where(|id, _| is_requested(&request, id.topic.as_str(), id.partition));
     let requested = core.partitions.all().into_iter().filter(|partition| {
         let id = partition.id();
         is_requested(&request, id.topic.as_str(), id.partition)

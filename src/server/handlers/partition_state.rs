@@ -55,7 +55,7 @@ impl<'a> PartitionStates<'a> {
     /// Whether the local replica is offline, which the image may not reflect yet.
     fn has_failed(&self, index: i32) -> bool {
         let Some(topic) = &self.here else { return false };
-        let log = topic.partition(index).map(|partition| partition.check_online());
+        let log = topic.partition_if_open(index).map(|partition| partition.check_online());
         topic.is_offline(index) || matches!(log, Some(Err(PartitionError::Offline)))
     }
 }

@@ -7,7 +7,6 @@ use arc_swap::ArcSwap;
 use klamm_metadata::Image;
 use klamm_metadata::authorization::authorizer_of;
 use klamm_replication::{Partitions, SessionCache, Throttle};
-use klamm_storage::Log;
 use klamm_types::{BrokerId, TopicPartition, Uuid, random};
 use tokio::sync::watch;
 use tracing::error;
@@ -19,7 +18,7 @@ use crate::access::client_quotas::ClientQuotas;
 use crate::access::connection_limits;
 use crate::broker::Broker;
 use crate::core::remote::RemoteLogs;
-use crate::core::{Core, Failures, LogAtStart};
+use crate::core::{CommandStart, Core, Failures};
 use crate::groups::GroupCoordinator;
 use crate::request::request_times::RequestTimes;
 use crate::request::turns::Turns;
@@ -44,6 +43,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
         Arc::clone(clock),
         Arc::clone(&image),
         Arc::clone(&config),
+        options.opening,
         threads,
     )?);
     report_absent_directories(options, &image, &partitions);
@@ -69,7 +69,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
             Arc::clone(clock),
         ),
         has_only_readers: config.is_of_reader().into(),
-        command_start: config.is_command().then(|| logs_at_start(&partitions)),
+        command_start: config.is_command().then(|| CommandStart { image, config: Arc::clone(&config) }),
         partitions,
         directories: Arc::clone(directories),
         inter_broker_options: options.calls.brokers.clone(),
@@ -77,16 +77,6 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
         reconfigured: watch::Sender::new(()),
         stopping: watch::Sender::new(false),
     }))
-}
-
-fn logs_at_start(partitions: &Partitions) -> BTreeMap<(Uuid, i32), LogAtStart> {
-    let mut logs = BTreeMap::new();
-    for partition in partitions.all() {
-        let end_offset = partition.peek_log(Log::log_end_offset);
-        let log = LogAtStart { end_offset, retention_ms: partition.config().retention_ms };
-        logs.insert((partition.topic_id(), partition.id().partition), log);
-    }
-    logs
 }
 
 /// Logs the directories that hold offline partitions according to the metadata, but that this node was not started

@@ -1,6 +1,7 @@
 //! On-demand flushing and housekeeping, for commands that work on a log directory (`-d DIR`). Their broker may not run
 //! long enough for the periodic tasks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,11 +10,10 @@ use klamm_coordinator::transactions::{Request, Response, Shard};
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_replication::Partition;
-use klamm_storage::cleaner::CompactionRules;
-use klamm_storage::last_command::LastCommand;
+use klamm_storage::last_command::{LastCommand, LogSummary};
 use klamm_storage::{Checkpoint, Log, StorageError};
-use klamm_types::Boxed;
 use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{Boxed, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
@@ -37,8 +37,8 @@ const TRANSACTION_LOG_BYTES: (u64, u64) = (32 << 10, 512);
 /// The timeout and the polling interval for the markers of prepared transactions.
 const MARKERS_WAIT: Duration = Duration::from_secs(10);
 const MARKERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// For how long a stopping broker may promise that no housekeeping is due.
-const IDLE_TIMES_MS: [i64; 5] = [86_400_000, 3_600_000, 300_000, 60_000, 5_000];
+/// For how long a stopping broker may promise that no housekeeping is due. The coordinators' expiry must run now and then.
+const IDLE_MS_MAX: i64 = 86_400_000;
 
 /// Resolves when the work is done, or with `None` if the broker began to stop first; the caller must then ask the next
 /// process that locks the directory. The work continues if this future is dropped, and shutdown waits for it.
@@ -187,31 +187,35 @@ pub(super) fn last_command(broker: &Broker) -> Option<LastCommand> {
     if !core.config().is_command() || directories.iter().any(|it| it.is_backup()) {
         return None;
     }
-    let now_ms = core.clock.now_ms();
-    let partitions = core.partitions.all();
+    let producer_ids = broker.transactions.services.producer_ids.unassigned(core);
+    let logs = summaries(core, producer_ids.start);
     let has_deleted_files = directories.iter().any(|it| !it.context().deletions.is_empty());
-    // Only a shipper asks. A start warns of defaults that are unknown.
-    let may_be_idle = core.image().topic(POSITIONS_TOPIC).is_some() && !core.config().lacks_defaults();
-    let is_idle = |at_ms: &i64| {
-        may_be_idle && !has_deleted_files && partitions.iter().all(|it| is_idle_until(it, *at_ms))
-    };
-    Some(LastCommand {
-        broker_epoch: core.controller.broker_epoch(),
-        producer_ids: broker.transactions.services.producer_ids.unassigned(),
-        idle_until_ms: IDLE_TIMES_MS.iter().map(|time_ms| now_ms + time_ms).find(is_idle).unwrap_or(0),
-        files_checksum: 0,
-    })
+    let mut idle_until_ms = 0;
+    // A start warns of defaults that are unknown.
+    if let Some(logs) = &logs
+        && !has_deleted_files
+        && !core.config().lacks_defaults()
+    {
+        idle_until_ms = logs.values().map(|log| log.due_ms).fold(core.clock.now_ms() + IDLE_MS_MAX, i64::min);
+    }
+    let broker_epoch = core.controller.broker_epoch();
+    Some(LastCommand { broker_epoch, producer_ids, idle_until_ms, logs: logs.unwrap_or_default() })
 }
 
-fn is_idle_until(partition: &Partition, at_ms: i64) -> bool {
-    let config = partition.config();
-    let rules = CompactionRules::from(&*config);
-    let is_due = partition.with_log(-1, |log| {
-        Ok(log.last_stable_offset() < log.log_end_offset()
-            || log.is_retention_due(at_ms)?
-            || (config.cleanup_policy.compact && log.dirtiness(&rules, at_ms)?.is_due(&rules)))
-    });
-    matches!(is_due, Ok(false))
+/// `None` if any log is in doubt.
+fn summaries(core: &Core, next_producer_id: i64) -> Option<BTreeMap<TopicPartition, LogSummary>> {
+    if core.partitions.needs_full_start() {
+        return None;
+    }
+    let now_ms = core.clock.now_ms();
+    let mut logs = core.partitions.closed_summaries();
+    for partition in core.partitions.all() {
+        let settings = partition.config();
+        let summary =
+            partition.with_log(-1, |log| Ok(LogSummary::of(log, &settings, next_producer_id, now_ms)?));
+        logs.push((partition.id().clone(), summary.ok()?));
+    }
+    Some(logs.into_iter().collect())
 }
 
 /// Waits until the logs reflect all acknowledged requests; `None` if the broker begins to stop.

@@ -19,6 +19,7 @@ use klamm_net::Peer;
 use klamm_net::listener::{Attacher, Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
+use klamm_replication::Opening;
 use klamm_security::quotas::AddressRates;
 use klamm_storage::disk::concurrent_syncs_max;
 use klamm_storage::last_command::LastCommand;
@@ -69,6 +70,7 @@ pub struct BrokerOptions {
     pub tier_url: Option<String>,
     /// What the last command has left of its block, if this broker continues that one's registration.
     pub producer_ids: Range<i64>,
+    pub opening: Opening,
     /// The client listeners: bound, but not yet accepting.
     pub listeners: Vec<Listener>,
 }
@@ -234,9 +236,13 @@ impl RunningBroker {
         }
     }
 
-    /// Resolves when the broker can no longer serve because its log directories have failed.
+    /// Resolves when the broker can no longer serve because its log directories have failed, or a log needs a full start.
     pub async fn failed(&self) {
-        self.broker.core.failures.fatal().await;
+        let core = &self.broker.core;
+        tokio::select! {
+            () = core.failures.fatal() => {}
+            () = core.partitions.full_start_needed() => {}
+        }
     }
 
     /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and begins to close the logs. That needs no

@@ -225,7 +225,7 @@ impl Cleaner {
         if self.core.holds_records() {
             return due;
         }
-        for partition in self.core.partitions.all() {
+        for partition in self.core.partitions_to_maintain() {
             let config = partition.config();
             let id = (partition.topic_id(), partition.id().partition);
             let is_uncleanable = || self.uncleanable.lock().contains(&id) || partition.is_moving();

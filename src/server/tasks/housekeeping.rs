@@ -45,15 +45,19 @@ impl Expiry {
             (Self::Scheduled, _) if partition.config().retention_ms.is_some_and(has_run_longer) => {
                 Offset(i64::MAX)
             }
-            (_, Some(_)) => core.log_at_start(partition).map_or(Offset::ZERO, |log| log.end_offset),
+            (_, Some(_)) => partition.end_offset_at_opening(),
         }
     }
 }
 
 /// Whether a topic's retention has been extended through the broker of this command.
 fn has_extended_retention(core: &Core) -> bool {
-    core.partitions.all().iter().any(|partition| {
-        let before = core.log_at_start(partition).and_then(|log| log.retention_ms);
+    let Some(start) = &core.command_start else { return false };
+    start.image.topics().iter().any(|topic| {
+        // A changed retention has made the topic's logs due, so they are open.
+        let Some(here) = core.partitions.topic_by_id(topic.id) else { return false };
+        let Some(partition) = here.online_partitions().next() else { return false };
+        let before = start.image.topic_config(&start.config, topic.name.as_str()).retention_ms;
         before.is_some_and(|before| partition.config().retention_ms.is_none_or(|now| now > before))
     })
 }
@@ -173,7 +177,7 @@ fn next_deletion_ms(core: &Core) -> Option<i64> {
 fn work(core: &Core, job: Job) {
     let now_ms = core.clock.now_ms();
     match job {
-        Job::Retention => apply_retention(core, &core.partitions.all(), Expiry::Scheduled, now_ms),
+        Job::Retention => apply_retention(core, &core.partitions_to_maintain(), Expiry::Scheduled, now_ms),
         Job::Flush => {
             core.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
         }
@@ -210,8 +214,9 @@ fn work(core: &Core, job: Job) {
 pub fn free_space(core: &Core, retention: Option<Expiry>) {
     let now_ms = core.clock.now_ms();
     let retention = retention.filter(|_| !core.holds_records());
+    let partitions = if retention.is_some() { core.partitions_to_maintain() } else { core.partitions.all() };
     let mut trimmed = Vec::new();
-    for partition in core.partitions.all() {
+    for partition in partitions {
         let is_trimmed = partition.with_log(-1, |log| {
             // The active segment is never deleted, so roll it first.
             if log.log_start_offset() >= log.log_end_offset()

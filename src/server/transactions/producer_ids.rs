@@ -29,8 +29,11 @@ impl ProducerIds {
         }
     }
 
-    pub fn unassigned(&self) -> Range<i64> {
-        self.block.lock().clone()
+    /// What is left of the block. Without one, it is empty and lies where the next block begins.
+    pub fn unassigned(&self, core: &Core) -> Range<i64> {
+        let next = core.image().next_producer_id();
+        let block = self.block.lock().clone();
+        if block.is_empty() { next..next } else { block }
     }
 
     pub fn next(&self, image: &Image) -> Option<ProducerId> {
@@ -95,6 +98,7 @@ impl ProducerIds {
 /// The part of `block` above every producer id in the local logs. A standalone node whose metadata log has lost its
 /// tail allocates blocks again, and a new producer with an old id would have its batches dropped as duplicates.
 fn unused_part(core: &Core, block: Range<i64>) -> Range<i64> {
+    core.partitions.open_where(|_, log| log.producer_id.is_some_and(|id| id < block.end));
     let last_used = |log: &Log| {
         log.active_producers().map(|producer| producer.producer_id.0).filter(|id| block.contains(id)).max()
     };

@@ -225,6 +225,14 @@ impl LogDirectories {
         epochs.all(|epoch| epoch == Some(first)).then_some(first)
     }
 
+    /// What the last command has left for the next one. A command has one directory, and leaves nothing in a backup.
+    pub fn last_command(&self) -> Option<&LastCommand> {
+        match &self.directories[..] {
+            [only] if !only.is_backup() => only.last_command(),
+            _ => None,
+        }
+    }
+
     /// Lists the logs to open. A directory with I/O errors goes offline, and its logs are left out.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! One log directory: its lock, identity, checkpoints, clean shutdown file and health.
 
+mod deferred;
 mod new_logs;
 mod transfer;
 
@@ -11,6 +12,7 @@ use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+pub use deferred::DeferredLog;
 use klamm_types::{METADATA_TOPIC, TopicPartition, Uuid};
 pub use new_logs::{Headroom, HeadroomFor};
 use parking_lot::Mutex;
@@ -69,7 +71,7 @@ pub struct LogDirectory {
     clean_broker_epoch: Option<i64>,
     last_command: Option<LastCommand>,
     is_backup: bool,
-    /// Logs that were found but not yet opened or renamed. The directory is not marked clean while any remain.
+    /// Logs that were found but not yet opened, deferred or renamed. The directory is not marked clean while any remain.
     unopened: AtomicUsize,
     partitions: AtomicUsize,
     lock: Arc<dyn DiskLock>,

@@ -135,6 +135,29 @@ impl Log {
         })
     }
 
+    /// The earliest time at which the log can need cleaning, unless it or its settings change.
+    pub fn compaction_due_ms(&self, rules: &CompactionRules, now_ms: i64) -> Result<i64, StorageError> {
+        let dirtiness = self.dirtiness(rules, now_ms)?;
+        // The end of a restore changes no setting.
+        if dirtiness.is_due(rules) || self.copy_mode == CopyMode::Restore {
+            return Ok(0);
+        }
+        // Time changes the dirtiness only where a dirty segment reaches one of the two lags.
+        let active = self.segments.len() - 1;
+        let mut changes_ms = Vec::new();
+        for segment in &self.segments[self.segment_slot(dirtiness.first_dirty_offset).min(active)..active] {
+            if rules.min_compaction_lag_ms > 0 {
+                let largest_ms = segment.peek(|it| it.largest_or_modified_ms(&self.location))?;
+                changes_ms.push(largest_ms.saturating_add(rules.min_compaction_lag_ms));
+            }
+            if rules.max_compaction_lag_ms < i64::MAX {
+                let first_ms = segment.first_timestamp_ms(&self.location)?;
+                changes_ms.push(first_ms.saturating_add(rules.max_compaction_lag_ms.max(0)));
+            }
+        }
+        Ok(changes_ms.into_iter().filter(|at_ms| *at_ms >= now_ms).min().unwrap_or(i64::MAX))
+    }
+
     fn is_overdue(&self, dirty: &[Segment], lag_ms: i64, now_ms: i64) -> Result<bool, StorageError> {
         if lag_ms == i64::MAX {
             return Ok(false);

@@ -63,13 +63,28 @@ impl Log {
         Ok(due > 0)
     }
 
-    /// Whether retention would delete records at `now_ms`, once the active segment is rolled.
-    pub fn is_retention_due(&self, now_ms: i64) -> Result<bool, StorageError> {
-        Ok(self.count_below_log_start() > 0
-            || self.is_active_segment_over_retention()
-            || (self.options.delete_old_segments
-                && (self.count_retention_size_breached() > 0
-                    || self.count_retention_ms_breached(now_ms)? > 0)))
+    /// The earliest time at which retention can have something to delete or to report, unless the log or its settings change. That
+    /// includes rolling an active segment which it would delete.
+    pub fn retention_due_ms(&self, now_ms: i64) -> Result<i64, StorageError> {
+        let is_all_trimmed = self.log_start_offset >= self.log_end_offset && self.active_segment_bytes() > 0;
+        if is_all_trimmed || self.count_below_log_start() > 0 || self.is_active_segment_over_retention() {
+            return Ok(0);
+        }
+        if self.is_tiered() || !self.options.delete_old_segments || self.size_bytes() == 0 {
+            return Ok(i64::MAX);
+        }
+        if self.count_retention_size_breached() > 0 {
+            return Ok(0);
+        }
+        if self.options.retention_ms < 0 {
+            return Ok(i64::MAX);
+        }
+        let largest_ms = self.segments[0].largest_or_modified_ms(&self.location)?;
+        // Such a record may be trimmed, or keep expired ones.
+        if largest_ms > FutureRecord::limit_ms(now_ms) {
+            return Ok(0);
+        }
+        Ok(largest_ms.saturating_add(self.options.retention_ms))
     }
 
     /// Whether the active segment alone exceeds `retention.bytes`, which then cannot take effect until `segment.bytes`

@@ -6,6 +6,7 @@ mod continuing;
 mod defaults;
 mod expiry;
 mod failures;
+mod first_use;
 mod future_records;
 mod housekeeping;
 mod links;
