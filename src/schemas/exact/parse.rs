@@ -170,14 +170,21 @@ impl<'a> Parser<'a> {
         rest.strip_prefix("/*")?.find("*/").map(|length| length + "/**/".len())
     }
 
-    #[inline(always)]
+    #[inline]
     fn value(&mut self, depth: usize) -> Result<(), String> {
-        let token = match self.next() {
+        match self.next() {
+            Some(b'[' | b'{') if depth >= self.depth_max => Err(self.too_deep()),
+            Some(b'[') => self.array(depth + 1),
+            Some(b'{') => self.object(depth + 1),
+            first => self.scalar(first),
+        }
+    }
+
+    #[inline]
+    fn scalar(&mut self, first: Option<u8>) -> Result<(), String> {
+        let token = match first {
             Some(b'"') => Token::String(self.string()?),
             Some(b'-' | b'0'..=b'9') => Token::Number(self.number()?.into()),
-            Some(b'[' | b'{') if depth >= self.depth_max => return Err(self.too_deep()),
-            Some(b'[') => return self.array(depth + 1),
-            Some(b'{') => return self.object(depth + 1),
             _ => {
                 let (rest, value) = scan::literal(self.rest()).ok_or_else(|| self.expected("a value"))?;
                 self.advance(rest.len());
@@ -194,7 +201,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Moves past the opening bracket or comma before a part, or past the bracket `end`.
-    #[inline(always)]
+    #[inline]
     fn has_more(&mut self, is_first: bool, end: u8) -> Result<bool, String> {
         if is_first {
             self.at += 1;
@@ -204,7 +211,7 @@ impl<'a> Parser<'a> {
         } else if self.take(end) {
             Ok(false)
         } else {
-            Err(self.expected(&format!("',' or '{}'", char::from(end))))
+            Err(self.expected(if end == b']' { "',' or ']'" } else { "',' or '}'" }))
         }
     }
 
@@ -250,22 +257,29 @@ impl<'a> Parser<'a> {
         let mut names = Names::default();
         let mut count = 0;
         while self.has_more(count == 0, b'}')? {
-            if self.next() != Some(b'"') {
-                return Err(self.expected("a name in double quotes"));
-            }
-            let name = self.string()?;
-            if self.has_unique_names && !names.add(&name, &self.tokens[first..], count) {
-                return Err(self.error(&format!("the name {:?} is repeated", crate::beginning(&name, 60))));
-            }
-            self.tokens.push(Token::String(name));
-            if !self.take(b':') {
-                return Err(self.expected("':'"));
-            }
+            self.name(&mut names, first, count)?;
             self.value(depth)?;
             count += 1;
         }
         self.tokens[first - 1] =
             Token::Object { count, tokens: self.tokens.len() - first, index: names.index };
+        Ok(())
+    }
+
+    /// Reads a name and its colon. The object has `count` members so far, from the token `first` on.
+    #[inline]
+    fn name(&mut self, names: &mut Names, first: usize, count: usize) -> Result<(), String> {
+        if self.next() != Some(b'"') {
+            return Err(self.expected("a name in double quotes"));
+        }
+        let name = self.string()?;
+        if self.has_unique_names && !names.add(&name, &self.tokens[first..], count) {
+            return Err(self.error(&format!("the name {:?} is repeated", crate::beginning(&name, 60))));
+        }
+        self.tokens.push(Token::String(name));
+        if !self.take(b':') {
+            return Err(self.expected("':'"));
+        }
         Ok(())
     }
 
