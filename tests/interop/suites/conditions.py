@@ -1,7 +1,7 @@
 """`--where CONDITION` against jq's `select(CONDITION)`, on generated conditions and records.
 
-klamm must select the records that jq selects, and count those on which jq fails first. The generator leaves out what
-docs/reference/conditions.md lists as different.
+klamm must select the records that jq selects, and count those on which jq fails first, unless they lack a string of the condition.
+The generator leaves out what docs/reference/conditions.md lists as different.
 """
 
 import json
@@ -17,11 +17,13 @@ CONDITIONS_PER_SEED = 40
 RECORDS = 60
 
 NUMBERS = [0, 1, -1, 2, 3, 10, 2.5, -0.5, 100.25, 1234567]
-STRINGS = ["", "x", "y", "error", "Error", "timeout", "time out\n", "a,b", "12", "-1.5", "007", "größe", "GRÖSSE", "a\nb", "[1]", "true"]
+STRINGS = ["", "x", "y", "error", "Error", "timeout", "time out\n", "a,b", "12", "-1.5", "007", "größe", "GRÖSSE", "a\nb", "[1]", "true",
+           "a/b", "🙂", "x🙂"]
 PATTERNS = ["x", "^e", "out$", "time(?=out)", "(?<!time )out", "^\\w+$", "\\d+", "[a-z]+", "(?<first>.)(?<second>,)?", "a.b", "(r)\\1",
             "ö", "\\bout", "^$", "\\s", "(?i)error", "x|y", "r*", "^\\p{L}+$", "e r # comment"]
 FLAGS = ['"i"', '"g"', '"x"', '"gi"', '"p"', '"s"', "null"]
-PATHS = [".", ".a", ".b", ".s", ".s", ".n", ".n", ".tags", ".tags[]", ".tags[]?", ".items[].a", ".items.a", ".o", ".o.a", ".o.a?", ".o[]",
+PATHS = [".", ".a", ".b", ".s", ".s", ".n", ".n", ".tags", ".tags[]", ".tags[]?", ".items[].a", ".items.a",
+         ".items[]?.a", ".items[].a[]?", "(.items[] | .a)", '(.s // "")', ".o", ".o.a", ".o.a?", ".o[]",
          ".a.b", ".[]", "..", '.["s"]', ".missing", "(.tags | arrays | .[0])", "(.tags | arrays | .[-1])", "(.s | strings | .[1:3])"]
 # In these, V is a value, C a condition, S a string, P a pattern and F its flags.
 FUNCTIONS = ["length", "type", "not", "keys", "add", "min", "max", "sort", "unique", "tostring", "tojson", "tonumber", "floor",
@@ -31,8 +33,11 @@ FUNCTIONS = ["length", "type", "not", "keys", "add", "min", "max", "sort", "uniq
 VALUES = ["(V, V)", "[V]", "(V // V)", "(V + V)", "(V - V)", "((V | numbers) * 2)", "((V | numbers) / (V | numbers))", "(V % V)", "(V)?",
           "first(V)", "{a: V}", "(if C then V else V end)", "(V as $x | [$x, V])", "(try V catch 0)", "[limit(2; V)]"]
 TESTS = ["V == V", "V != V", "V < V", "V >= V", "V > V", "V == S", "V == S", "V", "V", "V | test(P)", "V | test(P; F)", "V | startswith(S)",
-         "V | endswith(S)", "V | contains(V)", "V | contains(S)", "V | inside(V)", "V | has(S)", "V | has(0)", "V | IN(V, S)", "isempty(V)"]
+         "V | endswith(S)", "V | contains(V)", "V | contains(S)", "V | inside(V)", "V | has(S)", "V | has(0)", "V | IN(V, S)", "isempty(V)",
+         "V | IN(S, S)", "S == V"]
 COMBINATIONS = ["C and C", "C or C", "C | not", "C, C", "(C)?", "any(V; C)", "all(V; C)", "V | any(C)"]
+
+STRING = r'"(?:\\.|[^"\\])*"'
 
 # For each record: whether it is selected, or "failed".
 JUDGE = 'try (first(select({}) | true) // false) catch "failed"'
@@ -76,7 +81,7 @@ def value(draw: random.Random, depth: int) -> str:
     if kind < 4:
         return draw.choice(PATHS)
     if kind == 4:
-        return f"({json.dumps(any_value(draw, 1))})"
+        return f"({json.dumps(any_value(draw, 1), ensure_ascii=False)})"
     return fill(draw, f"(V | {draw.choice(FUNCTIONS)})" if kind < 8 else draw.choice(VALUES), depth)
 
 
@@ -84,28 +89,64 @@ def condition(draw: random.Random, depth: int) -> str:
     return fill(draw, draw.choice(COMBINATIONS if depth > 1 and draw.random() < 0.4 else TESTS), depth)
 
 
+def spelled(draw: random.Random, given: Any) -> str:
+    """As JSON, in some records with escapes for any characters."""
+    def escaped(found: re.Match[str]) -> str:
+        if len(found[0]) > 1 or found[0] == '"' or draw.random() < 0.7:
+            return found[0]
+        if found[0] == "/" and draw.random() < 0.5:
+            return "\\/"
+        digits = found[0].encode("utf-16-be").hex(" ", 2)
+        return "".join(f"\\u{unit}" for unit in draw.choice([digits, digits.upper()]).split())
+    if draw.random() < 0.7:
+        return json.dumps(given, ensure_ascii=draw.random() < 0.2)
+    return re.sub(STRING, lambda found: re.sub(r"\\.|.", escaped, found[0]), json.dumps(given, ensure_ascii=False))
+
+
+def may_be_ruled_out(line: str, text: str) -> bool:
+    """Whether the record is an object that lacks one of the condition's strings."""
+    plain = json.dumps(json.loads(line), ensure_ascii=False)
+    return line.startswith('{"') and any(string[1:-1] not in plain for string in re.findall(STRING, text))
+
+
 def difference(jq: str, directory: Path, topic: str, lines: list[str], text: str) -> str | None:
     judged = subprocess.run([jq, JUDGE.format(text)], input="\n".join(lines), capture_output=True, text=True, timeout=60)
     verdicts = [json.loads(line) for line in judged.stdout.split()]
     expect(f"jq's results for {text}: {judged.stderr}", len(verdicts), len(lines))
-    code, out, err = run_klamm("consume", topic, "-e", "-d", directory, "-f", "%o\\n", f"--where={text}")
-    # jq's order of types holds, but a result that rests on it is reported.
-    if code != int("failed" in verdicts or b"with a number, and in jq" in err):
-        return f"{text}\n      exit {code}: {err.decode()}"
-    selected = set(map(int, out.split()))
-    for offset, verdict in enumerate(verdicts):
-        if (verdict is True) != (offset in selected):
-            return f"{text}\n      on {lines[offset]}\n      jq: {verdict}; klamm: {offset in selected} {err.decode()}"
     failed = [offset for offset, verdict in enumerate(verdicts) if verdict == "failed"]
-    report = re.search(rb"skipped (\d+) records? on which .*? at offset (\d+)", err)
-    if (list(map(int, report.groups())) if report else []) != ([len(failed), failed[0]] if failed else []):
-        return f"{text}\n      jq fails on the records {failed}; klamm says {shorten(err.decode())}"
+    certain = [offset for offset in failed if not may_be_ruled_out(lines[offset], text)]
+    # The comma hides the condition from the search, so that every failure must be reported.
+    runs = [(text, certain)] + ([(f"empty, ({text})", failed)] if certain != failed else [])
+    for given, required in runs:
+        code, out, err = run_klamm("consume", topic, "-e", "-d", directory, "-f", "%o\\n", f"--where={given}")
+        report = re.search(rb"skipped (\d+) records? on which .*? at offset (\d+)", err)
+        count, first = map(int, report.groups()) if report else (0, len(lines))
+        # jq's order of types holds, but a result that rests on it is reported.
+        if code != int(count > 0 or b"with a number, and in jq" in err):
+            return f"{given}\n      exit {code}: {err.decode()}"
+        selected = set(map(int, out.split()))
+        for offset, verdict in enumerate(verdicts):
+            if (verdict is True) != (offset in selected):
+                return f"{given}\n      on {lines[offset]}\n      jq: {verdict}; klamm: {offset in selected} {err.decode()}"
+        is_first = first in [*failed, len(lines)] and first <= min(required, default=len(lines))
+        if not (is_first and len(required) <= count <= len(failed)):
+            return f"{given}\n      jq fails on the records {failed}; klamm says {shorten(err.decode())}"
     return None
+
+
+def same_elements(jq: str, directory: Path) -> None:
+    draw = random.Random(1)
+    lines = "\n".join(spelled(draw, record(draw)) for _ in range(2000))
+    klamm_out("produce", "elements", "-d", directory, given=lines)
+    for text in [".tags[]", ".items[].a", ".items[]?.a[]?", ".items[] | .a == 1", ".o.a[]", 'select(.s == "a/b") | .tags[]']:
+        program = f"(try [{text}] catch [])[]"
+        judged = subprocess.run([jq, "-rc", program], input=lines.encode(), capture_output=True, timeout=60, check=True)
+        expect(f"--jq {text}", run_klamm("consume", "elements", "-e", "-d", directory, "--jq", text)[1], judged.stdout)
 
 
 def compare(world: World, jq: str, seed: int) -> None:
     draw = random.Random(seed)
-    lines = [json.dumps(record(draw), ensure_ascii=draw.random() < 0.2) for _ in range(RECORDS)]
+    lines = [spelled(draw, record(draw)) for _ in range(RECORDS)]
     directory = world.folder / "conditions"
     topic = f"seed-{seed}"
     klamm_out("produce", topic, "-d", directory, given="\n".join(lines))
@@ -124,5 +165,6 @@ def refused(jq: str, directory: Path) -> None:
 def cases(world: World, book: Book) -> None:
     jq = subprocess.run([HERE / "peers/clients", "jq"], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
     book.case("what jq cannot run is a usage error", refused, jq, world.folder)
+    book.case("the same elements of arrays as jq", same_elements, jq, world.folder / "elements")
     for seed in world.some(range(100), 4):
         book.case(f"the same records as jq, seed {seed}", compare, world, jq, seed)
