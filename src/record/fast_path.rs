@@ -14,8 +14,8 @@ const HEAD_SIZE: usize = 9;
 pub(super) struct FastPathRun {
     pub(super) count: i32,
     pub(super) size: usize,
-    /// The largest timestamp delta, and the first record that has it.
-    pub(super) latest: (i64, i32),
+    /// The largest timestamp delta.
+    pub(super) latest: i64,
     pub(super) lacks_key: bool,
 }
 
@@ -24,19 +24,17 @@ pub(super) struct FastPathRun {
 pub(super) fn step_fast_path(records: &[u8], count: i32) -> FastPathRun {
     let mut rest = records;
     let mut index = 0;
-    let mut latest = (0, 0);
+    let mut latest = 0;
     let mut keys = 0;
     while index < count
         && let Some((after, time, key)) = step_one(rest, index)
     {
-        if time > latest.0 {
-            latest = (time, index);
-        }
+        latest = latest.max(time);
         keys |= key;
         rest = after;
         index += 1;
     }
-    let latest = (latest.0 as i64 >> 1, latest.1);
+    let latest = latest as i64 >> 1;
     FastPathRun { count: index, size: records.len() - rest.len(), latest, lacks_key: keys & 1 != 0 }
 }
 
@@ -81,14 +79,14 @@ mod tests {
     use crate::{BATCH_HEADER_SIZE, BatchBuilder, Codec, Compression};
 
     /// The count, the max timestamp delta and its first record, and whether a key is null, by the general parser.
-    fn step_slowly(mut records: &[u8]) -> (i32, (i64, i32), bool) {
+    fn step_slowly(mut records: &[u8]) -> (i32, i64, bool) {
         let mut count = 0;
-        let mut latest = (0, 0);
+        let mut latest = 0;
         let mut lacks_key = false;
         while !records.is_empty() {
             let record = step(&mut records).unwrap();
             assert_eq!(record.offset_delta, count);
-            latest = if record.timestamp_delta > latest.0 { (record.timestamp_delta, count) } else { latest };
+            latest = latest.max(record.timestamp_delta);
             count += 1;
             lacks_key |= !record.has_key;
         }

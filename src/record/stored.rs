@@ -118,7 +118,7 @@ fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<RangeInclusive<i6
     let mut deltas = Deltas { least: fast_path.count, ..Deltas::new(header) };
     if fast_path.count > 0 {
         deltas.add_time(0);
-        deltas.add_time(fast_path.latest.0);
+        deltas.add_time(fast_path.latest);
     }
     for index in fast_path.count..header.record_count {
         deltas.add(index, step(&mut rest))?;

@@ -83,8 +83,6 @@ pub struct ValidatedBatch {
     pub max_timestamp_ms: i64,
     /// No stored record has a lower timestamp.
     pub min_timestamp_ms: i64,
-    /// The offset delta of the first record with the largest timestamp; under LogAppendTime, of the last record.
-    pub offset_delta_of_max_timestamp: i32,
     pub decompressed_bytes: u64,
     pub rewrite: Rewrite,
 }
@@ -260,7 +258,6 @@ struct Tally<'r> {
     next_index: i32,
     min_timestamp_ms: i64,
     max_timestamp_ms: i64,
-    max_timestamp_delta: i32,
     /// The allowed timestamps; unlimited under LogAppendTime.
     earliest_ms: i64,
     latest_ms: i64,
@@ -284,7 +281,6 @@ impl<'r> Tally<'r> {
             next_index: 0,
             min_timestamp_ms: i64::MAX,
             max_timestamp_ms: NO_TIMESTAMP,
-            max_timestamp_delta: 0,
             earliest_ms,
             latest_ms,
             errors: Vec::new(),
@@ -298,7 +294,7 @@ impl<'r> Tally<'r> {
     fn fast_path(&mut self, records: &[u8]) -> usize {
         let fast_path = step_fast_path(records, self.header.record_count);
         let base_ms = self.header.base_timestamp_ms;
-        let Some(max_ms) = base_ms.checked_add(fast_path.latest.0) else { return 0 };
+        let Some(max_ms) = base_ms.checked_add(fast_path.latest) else { return 0 };
         let is_in_time = base_ms >= self.earliest_ms.max(0) && max_ms <= self.latest_ms;
         if fast_path.count == 0 || !is_in_time || (fast_path.lacks_key && self.rules.key_required) {
             return 0;
@@ -306,7 +302,6 @@ impl<'r> Tally<'r> {
         self.next_index = fast_path.count;
         self.min_timestamp_ms = base_ms;
         self.max_timestamp_ms = max_ms;
-        self.max_timestamp_delta = fast_path.latest.1;
         fast_path.size
     }
 
@@ -316,10 +311,7 @@ impl<'r> Tally<'r> {
         self.next_index += 1;
         let timestamp_ms = self.header.base_timestamp_ms.wrapping_add(record.timestamp_delta);
         self.min_timestamp_ms = self.min_timestamp_ms.min(timestamp_ms);
-        if timestamp_ms > self.max_timestamp_ms {
-            self.max_timestamp_ms = timestamp_ms;
-            self.max_timestamp_delta = index;
-        }
+        self.max_timestamp_ms = self.max_timestamp_ms.max(timestamp_ms);
         let is_in_time = (self.earliest_ms..=self.latest_ms).contains(&timestamp_ms);
         let is_keyed = record.has_key || !self.rules.key_required;
         if record.offset_delta != index || !is_keyed || !(is_in_time || timestamp_ms == NO_TIMESTAMP) {
@@ -561,11 +553,9 @@ fn conclude(
     rules: &ValidationRules,
 ) -> ValidatedBatch {
     let header = tally.header;
-    let (min_timestamp_ms, max_timestamp_ms, delta) = match rules.timestamp_type {
-        TimestampType::CreateTime => {
-            (tally.min_timestamp_ms, tally.max_timestamp_ms, tally.max_timestamp_delta)
-        }
-        TimestampType::LogAppendTime => (rules.now_ms, rules.now_ms, header.last_offset_delta),
+    let (min_timestamp_ms, max_timestamp_ms) = match rules.timestamp_type {
+        TimestampType::CreateTime => (tally.min_timestamp_ms, tally.max_timestamp_ms),
+        TimestampType::LogAppendTime => (rules.now_ms, rules.now_ms),
     };
     let is_stamped =
         header.timestamp_type() == rules.timestamp_type && header.max_timestamp_ms == max_timestamp_ms;
@@ -580,7 +570,6 @@ fn conclude(
         timestamp_type: rules.timestamp_type,
         max_timestamp_ms,
         min_timestamp_ms,
-        offset_delta_of_max_timestamp: delta,
         decompressed_bytes,
         rewrite,
     }

@@ -60,10 +60,7 @@ fn a_valid_batch_is_unchanged_in_every_codec() {
             assert_eq!(validated.rewrite, Rewrite::None, "{codec}");
             assert_eq!(validated.header.record_count, count);
             let delta = (count - 1).min(6);
-            assert_eq!(
-                (validated.max_timestamp_ms, validated.offset_delta_of_max_timestamp),
-                (NOW_MS + i64::from(delta), delta)
-            );
+            assert_eq!(validated.max_timestamp_ms, NOW_MS + i64::from(delta));
         }
     }
 }
@@ -288,7 +285,7 @@ fn log_append_time_is_stamped_in_place() {
     let rules = ValidationRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
     let mut bytes = batch(Codec::Gzip, 9);
     let validated = validate(&bytes, &rules, &mut Scratch::new()).unwrap();
-    assert_eq!((validated.rewrite, validated.offset_delta_of_max_timestamp), (Rewrite::Stamp, 8));
+    assert_eq!(validated.rewrite, Rewrite::Stamp);
     stamp(&mut bytes, validated.timestamp_type, validated.max_timestamp_ms);
     let batch = BatchRef::first(&bytes).unwrap();
     batch.check_crc().unwrap();
