@@ -133,7 +133,7 @@ impl<const N: usize> IndexFile<N> {
         self.entries
     }
 
-    pub(super) fn file(&self) -> &Arc<dyn DiskFile> {
+    pub(super) fn handle(&self) -> &Arc<dyn DiskFile> {
         &self.file
     }
 

@@ -18,7 +18,7 @@ pub(super) const ENTRY_SIZE: usize = 8;
 #[derive(Debug)]
 pub(super) struct OffsetIndex {
     base: Offset,
-    file: IndexFile<ENTRY_SIZE>,
+    pub(super) file: IndexFile<ENTRY_SIZE>,
 }
 
 /// An entry with an absolute offset.
@@ -69,14 +69,6 @@ impl OffsetIndex {
         OffsetEntry { offset: self.base + i64::from(relative), position: position.into() }
     }
 
-    pub(super) fn entries(&self) -> u32 {
-        self.file.entries()
-    }
-
-    pub(super) fn file(&self) -> &Arc<dyn DiskFile> {
-        self.file.file()
-    }
-
     pub(super) fn is_full(&self, index_bytes: u64) -> bool {
         u64::from(self.file.entries()) >= index_bytes / ENTRY_SIZE as u64
     }
@@ -125,18 +117,6 @@ impl OffsetIndex {
         let relative = offset - self.base;
         let last = self.file.last_slot_where(|entry| i64::from(split(entry).0) < relative)?;
         self.file.truncate(last.map_or(0, |slot| slot + 1))
-    }
-
-    pub(super) fn write_out(&mut self) -> io::Result<()> {
-        self.file.write_out()
-    }
-
-    pub(super) fn trim_to_valid_size(&mut self) -> io::Result<()> {
-        self.file.trim_to_valid_size()
-    }
-
-    pub(super) fn seal(&mut self) -> io::Result<()> {
-        self.file.seal()
     }
 }
 

@@ -38,7 +38,7 @@ impl TimeEntry {
 #[derive(Debug)]
 pub(super) struct TimeIndex {
     base: Offset,
-    file: IndexFile<ENTRY_SIZE>,
+    pub(super) file: IndexFile<ENTRY_SIZE>,
 }
 
 impl TimeIndex {
@@ -80,14 +80,6 @@ impl TimeIndex {
     fn entry(&self, slot: u32) -> io::Result<TimeEntry> {
         let (timestamp_ms, relative) = split(&self.file.get(slot)?);
         Ok(TimeEntry { timestamp_ms, offset: self.base + i64::from(relative) })
-    }
-
-    pub(super) fn entries(&self) -> u32 {
-        self.file.entries()
-    }
-
-    pub(super) fn file(&self) -> &Arc<dyn DiskFile> {
-        self.file.file()
     }
 
     /// The last slot is reserved for the final entry.
@@ -137,18 +129,6 @@ impl TimeIndex {
         let relative = offset - self.base;
         let last = self.file.last_slot_where(|entry| i64::from(split(entry).1) < relative)?;
         self.file.truncate(last.map_or(0, |slot| slot + 1))
-    }
-
-    pub(super) fn write_out(&mut self) -> io::Result<()> {
-        self.file.write_out()
-    }
-
-    pub(super) fn trim_to_valid_size(&mut self) -> io::Result<()> {
-        self.file.trim_to_valid_size()
-    }
-
-    pub(super) fn seal(&mut self) -> io::Result<()> {
-        self.file.seal()
     }
 }
 

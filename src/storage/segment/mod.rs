@@ -172,7 +172,7 @@ impl Segment {
             let path = location.file(self.base, Suffix::OffsetIndex);
             let loaded = match location.disk.open(&path, self.access()) {
                 Ok(file) => OffsetIndex::load(self.base, file, self.sealed, self.size)
-                    .map(|index| index.filter(|index| !self.lacks_entries(location, index.entries()))),
+                    .map(|index| index.filter(|index| !self.lacks_entries(location, index.file.entries()))),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
                 Err(error) => Err(error),
             };
@@ -207,7 +207,7 @@ impl Segment {
             let path = location.file(self.base, Suffix::TimeIndex);
             let loaded = match location.disk.open(&path, self.access()) {
                 Ok(file) => TimeIndex::load(self.base, file, self.sealed)
-                    .map(|index| index.filter(|index| self.fits_time_entries(index.entries()))),
+                    .map(|index| index.filter(|index| self.fits_time_entries(index.file.entries()))),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
                 Err(error) => Err(error),
             };
@@ -550,8 +550,8 @@ impl Segment {
         }
         self.log = OnceCell::new();
         // A failed write takes the directory offline, which the next caller sees. Recovery rebuilds the indexes.
-        let _ = self.offset_index.take().map(|mut index| index.write_out());
-        let _ = self.time_index.take().map(|mut index| index.write_out());
+        let _ = self.offset_index.take().map(|mut index| index.file.write_out());
+        let _ = self.time_index.take().map(|mut index| index.file.write_out());
     }
 
     /// The larger of `indexed` and the max timestamps of the batches after it.
@@ -590,8 +590,8 @@ impl Segment {
         };
         times
             .push_if_newer(largest, location.segment_index_bytes)
-            .and_then(|()| times.trim_to_valid_size())
-            .and_then(|()| offsets.trim_to_valid_size())
+            .and_then(|()| times.file.trim_to_valid_size())
+            .and_then(|()| offsets.file.trim_to_valid_size())
             .map_err(StorageError::io("finish index of", &path))
     }
 
@@ -600,7 +600,11 @@ impl Segment {
         self.finish(location)?;
         let path = location.file(self.base, Suffix::Log);
         if let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) {
-            offsets.seal().and_then(|()| times.seal()).map_err(StorageError::io("seal index of", &path))?;
+            offsets
+                .file
+                .seal()
+                .and_then(|()| times.file.seal())
+                .map_err(StorageError::io("seal index of", &path))?;
         }
         self.sealed = true;
         self.recent = RecentBatches::default();
@@ -633,8 +637,8 @@ impl Segment {
         location: &LogLocation,
         out: &mut Vec<Arc<dyn DiskFile>>,
     ) -> Result<(), StorageError> {
-        out.push(Arc::clone(self.offset_index(location)?.file()));
-        out.push(Arc::clone(self.time_index(location)?.file()));
+        out.push(Arc::clone(self.offset_index(location)?.file.handle()));
+        out.push(Arc::clone(self.time_index(location)?.file.handle()));
         if !self.transactions(location)?.entries().is_empty() {
             let path = location.file(self.base, Suffix::TransactionIndex);
             out.push(location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);

@@ -51,8 +51,8 @@ impl IndexMarks {
     ) -> Result<(), StorageError> {
         times
             .push_if_newer(self.largest, 0)
-            .and_then(|()| times.write_out())
-            .and_then(|()| offsets.write_out())
+            .and_then(|()| times.file.write_out())
+            .and_then(|()| offsets.file.write_out())
             .map_err(StorageError::io("write index in", &location.dir))
     }
 }
@@ -77,10 +77,10 @@ impl Segment {
         }
         marks.close(location, &mut offsets, &mut times)?;
         if self.sealed {
-            let sealed = offsets.seal().and_then(|()| times.seal());
+            let sealed = offsets.file.seal().and_then(|()| times.file.seal());
             // No later flush covers these files.
-            let set =
-                SyncSet::on(&*location.disk).with_files([offsets.file(), times.file()].into_iter().cloned());
+            let set = SyncSet::on(&*location.disk)
+                .with_files([offsets.file.handle(), times.file.handle()].into_iter().cloned());
             sealed.and_then(|()| set.sync()).map_err(StorageError::io("write", &path))?;
             for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
                 let from = written_at.file(self.base, suffix);

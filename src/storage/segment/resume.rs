@@ -14,13 +14,14 @@ impl Segment {
     pub(crate) fn write_out(&mut self, location: &LogLocation) -> Result<Lengths, StorageError> {
         let lengths = Lengths {
             log: self.size,
-            offset_index: u64::from(self.offset_index(location)?.entries()) * offset_index::ENTRY_SIZE as u64,
-            time_index: u64::from(self.time_index(location)?.entries()) * time_index::ENTRY_SIZE as u64,
+            offset_index: u64::from(self.offset_index(location)?.file.entries())
+                * offset_index::ENTRY_SIZE as u64,
+            time_index: u64::from(self.time_index(location)?.file.entries()) * time_index::ENTRY_SIZE as u64,
             transaction_index: (self.transactions(location)?.entries().len() * transaction_index::ENTRY_SIZE)
                 as u64,
         };
         if let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) {
-            let written = offsets.write_out().and_then(|()| times.write_out());
+            let written = offsets.file.write_out().and_then(|()| times.file.write_out());
             written.map_err(StorageError::io("write index in", &location.dir))?;
         }
         Ok(lengths)
