@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
+use hyper::Request;
 use hyper::header::{CONNECTION, LOCATION};
-use hyper::{Request, Uri};
 use klamm_types::Clock;
 use tokio::net::TcpStream;
 
@@ -64,52 +64,36 @@ impl Url {
         bytes_max: usize,
         clock: &dyn Clock,
     ) -> Result<HttpResponse, HttpError> {
-        let tcp = TcpStream::connect(match &self.reachable {
-            Some((host, port)) => (host.as_str(), *port),
-            None => (self.host.as_str(), self.port),
-        });
-        self.send_over(tcp, request, tls, bytes_max, clock).await
-    }
-
-    /// Like [`Self::send`], but `https` goes through `https_proxy` if that reaches the host. A proxy never sees the request.
-    pub async fn send_by_proxy(
-        &self,
-        request: &HttpRequest<'_>,
-        tls: Option<&Arc<TlsClient>>,
-        bytes_max: usize,
-        clock: &dyn Clock,
-    ) -> Result<HttpResponse, HttpError> {
-        let uri: Uri = self.to_string().parse().map_err(hyper::http::Error::from)?;
-        let Some(proxy) = Proxies::of_process().for_uri(&uri).filter(|_| self.has_tls) else {
-            return self.send(request, tls, bytes_max, clock).await;
-        };
-        let tcp = async {
-            match proxies::connect(&proxy, &uri).await {
-                Err(error) => TcpStream::connect((self.host.as_str(), self.port)).await.or(Err(error)),
-                tunnel => tunnel,
-            }
-        };
-        self.send_over(tcp, request, tls, bytes_max, clock).await
-    }
-
-    async fn send_over(
-        &self,
-        tcp: impl Future<Output = io::Result<TcpStream>>,
-        request: &HttpRequest<'_>,
-        tls: Option<&Arc<TlsClient>>,
-        bytes_max: usize,
-        clock: &dyn Clock,
-    ) -> Result<HttpResponse, HttpError> {
         let request = self.build(request)?;
         let tls = self.has_tls.then(|| tls.ok_or(HttpError::TlsNotConfigured)).transpose()?;
-        let exchange =
-            async { Connection::over(tcp.await?, &self.host, tls).await?.exchange(request, bytes_max).await };
+        let exchange = async {
+            let mut connection = Connection::over(self.connect().await?, &self.host, tls).await?;
+            connection.exchange(request, bytes_max).await
+        };
         let (head, body) = tokio::select! {
             response = exchange => response?.into_parts(),
             () = clock.wait(TIMEOUT) => return Err(HttpError::TimedOut(TIMEOUT)),
         };
         let location = head.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
         Ok(HttpResponse { status: head.status.as_u16(), location: location.to_owned(), body })
+    }
+
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let direct = TcpStream::connect(match &self.reachable {
+            Some((host, port)) => (host.as_str(), *port),
+            None => (self.host.as_str(), self.port),
+        });
+        if self.uses_proxy
+            && self.has_tls
+            && let Ok(uri) = self.to_string().parse()
+            && let Some(proxy) = Proxies::of_process().for_uri(&uri)
+        {
+            return match proxies::connect(&proxy, &uri).await {
+                Ok(tunnel) => Ok(tunnel),
+                Err(error) => direct.await.or(Err(error)),
+            };
+        }
+        direct.await
     }
 
     fn build(&self, request: &HttpRequest<'_>) -> Result<Request<Full<Bytes>>, HttpError> {

@@ -17,6 +17,8 @@ pub struct Url {
     pub(super) path: String,
     /// The host and port to which [`Self::send`] connects in place of its own. TLS and `Host` keep the URL's name.
     pub(crate) reachable: Option<(String, u16)>,
+    /// Whether `https` goes through `https_proxy`, if that reaches the host. A proxy never sees the request.
+    pub(crate) uses_proxy: bool,
 }
 
 impl FromStr for Url {
@@ -49,7 +51,7 @@ impl FromStr for Url {
         }
         let path =
             uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
-        Ok(Self { has_tls, host: host.to_owned(), port, path, reachable: None })
+        Ok(Self { has_tls, host: host.to_owned(), port, path, reachable: None, uses_proxy: false })
     }
 }
 

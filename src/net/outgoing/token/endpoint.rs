@@ -91,10 +91,12 @@ impl TokenEndpoint {
             ("Content-Type", "application/x-www-form-urlencoded"),
         ];
         let request = HttpRequest { method: "POST", path: "", fields: &fields, body: body.as_bytes() };
+        let mut url = self.url.clone();
+        url.uses_proxy = true;
         let clock = SystemClock::new();
         let mut all = self.tls.iter();
         loop {
-            match self.url.send_by_proxy(&request, all.next(), RESPONSE_BYTES_MAX, &*clock).await {
+            match url.send(&request, all.next(), RESPONSE_BYTES_MAX, &*clock).await {
                 Err(error) if is_of_tls(&error) && all.len() > 0 => {}
                 outcome => return outcome,
             }
