@@ -194,6 +194,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
+            directory.keep_looks();
             let named = selector::resolve_in_directory(&directory, &args.partitions)?;
             let (partitions, complete) = expand(&named, |topic| directory.partitions_of(topic), output);
             directory.warn_of_remote(&partitions)?;

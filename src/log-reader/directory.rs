@@ -58,6 +58,17 @@ pub struct DirectoryReader {
     /// Whether it awaited its recovery at first use.
     was_unrecovered: Arc<OnceLock<bool>>,
     forecasts: Arc<Mutex<BTreeMap<TopicPartition, Arc<RecoveryForecast>>>>,
+    first_seen: Arc<FirstSeen>,
+    /// Set by [`Self::as_first_seen`].
+    keeps_answers: bool,
+}
+
+/// The directory's state at the first look at any of its logs.
+#[derive(Debug, Default)]
+struct FirstSeen {
+    is_clean: OnceLock<bool>,
+    is_in_use: OnceLock<bool>,
+    state: OnceLock<State>,
 }
 
 /// What the readers of one log have found out about its recovery.
@@ -121,7 +132,34 @@ impl DirectoryReader {
             ignores_malformed_checkpoints: false,
             was_unrecovered: Arc::default(),
             forecasts: Arc::default(),
+            first_seen: Arc::default(),
+            keeps_answers: false,
         }
+    }
+
+    /// A reader that asks for the directory's state and for each checkpoint only once.
+    pub(crate) fn as_first_seen(&self) -> Self {
+        Self { keeps_answers: true, ..self.clone() }
+    }
+
+    /// Undoes [`Self::as_first_seen`].
+    pub(crate) fn current(&self) -> Self {
+        Self { keeps_answers: false, ..self.clone() }
+    }
+
+    fn answer<T: Copy>(
+        &self,
+        first: &OnceLock<T>,
+        ask: impl FnOnce() -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        if !self.keeps_answers {
+            return ask();
+        }
+        if let Some(known) = first.get() {
+            return Ok(*known);
+        }
+        let answer = ask()?;
+        Ok(*first.get_or_init(|| answer))
     }
 
     /// From now on, malformed log start offsets and high watermarks count as missing.
@@ -144,11 +182,17 @@ impl DirectoryReader {
 
     /// Whether the last broker shut down cleanly, and none has started since.
     pub fn is_clean(&self) -> Result<bool, StorageError> {
-        Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some() && !self.disk.may_change(&self.path))
+        self.answer(&self.first_seen.is_clean, || {
+            Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some() && !self.disk.may_change(&self.path))
+        })
     }
 
     /// Whether a broker or a writing command holds the lock, or the files change for another reason.
     pub fn is_in_use(&self) -> Result<bool, StorageError> {
+        self.answer(&self.first_seen.is_in_use, || self.is_in_use_now())
+    }
+
+    fn is_in_use_now(&self) -> Result<bool, StorageError> {
         if self.disk.may_change(&self.path) {
             return Ok(true);
         }
@@ -187,7 +231,9 @@ impl DirectoryReader {
         if self.is_in_use()? {
             return Ok(State::Running);
         }
-        stopped_state_of(&*self.disk, &self.path).map_err(StorageError::io("read", &self.path))
+        self.answer(&self.first_seen.state, || {
+            stopped_state_of(&*self.disk, &self.path).map_err(StorageError::io("read", &self.path))
+        })
     }
 
     pub(crate) fn size_of(&self, name: &str) -> Result<Option<u64>, StorageError> {
@@ -230,6 +276,11 @@ impl DirectoryReader {
         name: &'static str,
         partition: &TopicPartition,
     ) -> Result<Option<Offset>, StorageError> {
+        if self.keeps_answers
+            && let Some(known) = self.parsed_checkpoints.lock().get(name)
+        {
+            return Ok(known.offsets.get(partition).copied());
+        }
         let path = self.path.join(name);
         // Opened every time, because that makes a network file system refresh the attributes that it has cached.
         let file = match self.disk.open(&path, Access::Read) {

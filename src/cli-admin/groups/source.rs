@@ -88,7 +88,9 @@ impl Source {
         match connection.target()? {
             Target::Cluster(_) => Ok(Self::Cluster(connection.cluster(output).await?)),
             Target::Dir(dir) => {
-                Ok(Self::Directory(Box::new(StoredGroups::read(open_directory(&dir, output)?)?)))
+                let stored = StoredGroups::read(open_directory(&dir, output)?)?;
+                stored.directory.keep_looks();
+                Ok(Self::Directory(Box::new(stored)))
             }
         }
     }
@@ -312,7 +314,7 @@ impl Source {
             }
             Self::Directory(stored) => {
                 let end = |partition: TopicPartition| {
-                    let log = stored.directory.log(&partition).ok()??;
+                    let log = stored.directory.current_log(&partition).ok()??;
                     Some((partition, log.log_end_offset().ok()?.0))
                 };
                 partitions.into_iter().filter_map(end).collect()

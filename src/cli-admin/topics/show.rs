@@ -91,6 +91,7 @@ pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = Arc::new(open_directory(&dir, output)?);
+            directory.keep_looks();
             let (mut topics, selected) = keep_matching(&args.selection, directory.topics()?)?;
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
@@ -170,6 +171,7 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
+            directory.keep_looks();
             let (mut topics, selected) = keep_matching(&args.selection, directory.topics()?)?;
             let errors = directory.complete(&mut topics);
             let partitions = partitions_of(&topics);

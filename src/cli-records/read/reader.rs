@@ -78,6 +78,7 @@ impl Reader<'_> {
             Target::Dir(dir) => {
                 let _spinner = reading_spinner();
                 let directory = files.map_or_else(|| open_directory(&dir, output), Ok)?;
+                directory.keep_looks();
                 Source::directory(directory, config.consumer.isolation, Arc::clone(&clock))
             }
         };

@@ -158,6 +158,10 @@ async fn find_missed(
         return Ok(missed);
     }
     let partitions = Vec::from_iter(long.keys().cloned());
+    // The pause may have been within this command.
+    if let Source::Directory { directory, .. } = source {
+        directory.drop_looks();
+    }
     let starts = source.offsets(&partitions, EARLIEST).await?;
     let ends = source.offsets(&partitions, LATEST).await?;
     for (partition, mut search) in long {

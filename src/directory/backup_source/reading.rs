@@ -17,7 +17,10 @@ use crate::findings::{Finding, Severity, in_one_line};
 use crate::reader::{AbsenceReason, Directory};
 
 pub(super) struct SourceLog {
+    /// It shows the current files.
     pub(super) reader: LogReader,
+    /// The log as it was opened, which may be a look.
+    pub(super) opened: LogReader,
     /// They include the offsets of `lost_ends`.
     pub(super) bounds: Bounds,
     /// Where the files ended at the last look, with a torn batch and without a lost end.
@@ -55,8 +58,10 @@ impl SourceLog {
     pub(super) fn open(
         directory: &Directory,
         partition: &TopicPartition,
+        reader: anyhow::Result<Option<LogReader>>,
     ) -> Result<Option<Self>, PartitionError> {
-        let log = Self::open_folder(directory, partition)
+        let log = reader
+            .and_then(|reader| reader.map(|it| Self::with_reader(directory, partition, it)).transpose())
             .map_err(|error| classified(directory, partition, &error))?;
         let is_new = || {
             directory.intact_image().is_some()
@@ -68,14 +73,17 @@ impl SourceLog {
         Ok(log)
     }
 
-    fn open_folder(directory: &Directory, partition: &TopicPartition) -> anyhow::Result<Option<Self>> {
-        let Some(reader) = directory.log(partition)? else { return Ok(None) };
+    fn with_reader(
+        directory: &Directory,
+        partition: &TopicPartition,
+        reader: LogReader,
+    ) -> anyhow::Result<Self> {
         if let (Some(_), Ok(Some(id))) = (directory.intact_image(), reader.topic_id()) {
             directory.check_topic_id(partition, id)?;
         }
         // Nothing shows which offsets such a folder has lost, so they cannot become a gap.
-        if directory.reader_of(partition).lacks_checkpoints()
-            && reader.segments()?.is_empty()
+        if !reader.has_segments()?
+            && directory.reader_of(partition).lacks_checkpoints()
             && let Some(damage) = reader.damage_at_end()?
         {
             anyhow::bail!("{damage}");
@@ -94,7 +102,15 @@ impl SourceLog {
         for Damage { offsets, .. } in &lost_ends {
             bounds = Bounds { start: bounds.start.min(offsets.start.0), end: bounds.end.max(offsets.end.0) };
         }
-        Ok(Some(Self { reader, bounds, file_end, lost_ends, cursor: None, interrupted: None }))
+        Ok(Self {
+            reader: reader.current(),
+            opened: reader,
+            bounds,
+            file_end,
+            lost_ends,
+            cursor: None,
+            interrupted: None,
+        })
     }
 
     pub(super) fn read(
@@ -161,7 +177,7 @@ impl SourceLog {
     ) -> anyhow::Result<Read> {
         let (offset, bounds) = (Offset(at.offset), self.bounds);
         let kept = self.cursor.take().filter(|cursor| cursor.next_offset() == offset);
-        let mut cursor = kept.unwrap_or_else(|| self.reader.cursor(offset).checking_segments());
+        let mut cursor = kept.unwrap_or_else(|| self.opened.cursor(offset).checking_segments());
         let bytes = loop {
             match cursor.read(bytes_max, Offset(bounds.end)) {
                 Err(StorageError::Damaged(it))

@@ -63,7 +63,10 @@ impl Round {
                 found.id,
                 usize::try_from(found.partitions.max(copied))?,
             );
-            topic.partitions = topic.topic_partitions().map(|(it, _)| self.open_log(&it)).collect();
+            topic.partitions = topic
+                .topic_partitions()
+                .map(|(it, _)| self.add_log(&it, self.directory.look_at(&it)))
+                .collect();
             description.skipped.extend(topic.topic_partitions().flat_map(|(it, _)| self.left_out_of(&it)));
             description.skipped.extend(add_mirrored_ends(directory, &mut topic));
             if found.is_unlisted {
@@ -87,7 +90,15 @@ impl Round {
 
     /// Looks at the partition's files again. Without bounds, the copier tries again in the next round.
     pub(super) fn open_log(&mut self, partition: &TopicPartition) -> Option<Bounds> {
-        let log = SourceLog::open(&self.directory, partition);
+        self.add_log(partition, self.directory.current_log(partition))
+    }
+
+    fn add_log(
+        &mut self,
+        partition: &TopicPartition,
+        reader: anyhow::Result<Option<LogReader>>,
+    ) -> Option<Bounds> {
+        let log = SourceLog::open(&self.directory, partition, reader);
         let bounds = match &log {
             Ok(Some(log)) => Some(log.bounds),
             Err(PartitionError::Transient(_)) => None,
@@ -124,7 +135,7 @@ impl Round {
     /// Warns of lost records, also of those that the backup has. Those that it lacks become gaps, if their offsets are known.
     pub(super) fn report_damage(&self) {
         for log in self.logs.values().flatten().flatten() {
-            for damage in log.reader.damage_from(Offset::ZERO).unwrap_or_default() {
+            for damage in log.opened.damage_from(Offset::ZERO).unwrap_or_default() {
                 if damage.kind == DamageKind::Missing {
                     let is_gap = !damage.offsets.is_empty() && damage.offsets.end.0 <= log.bounds.end;
                     let mut finding = Finding::of(&damage);

@@ -45,6 +45,9 @@ pub fn start(
         Ok(reader)
     };
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
+    if follows {
+        directory.drop_looks();
+    }
     note_whole_topics(&mut readers);
     if skips_corrupt {
         readers.iter_mut().for_each(PartitionReader::skip_corrupt);

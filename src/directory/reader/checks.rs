@@ -43,7 +43,7 @@ fn reject_partition_at(location: &Location) -> anyhow::Result<()> {
 }
 
 pub fn has_segments(partition_dir: &Location) -> bool {
-    LogReader::in_dir(partition_dir.disk(), partition_dir.path()).segments().is_ok_and(|all| !all.is_empty())
+    LogReader::in_dir(partition_dir.disk(), partition_dir.path()).has_segments().unwrap_or(false)
 }
 
 /// Like [`check_log_directory`], for a local `dir`.
@@ -190,7 +190,8 @@ impl Directory {
     pub fn own_partitions(&self, is_selected: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
         let mut own: Vec<TopicPartition> =
             self.current_partition_dirs().map(|partition_dir| partition_dir.partition.clone()).collect();
-        for topic in self.image.iter().flat_map(|image| image.topics().iter()) {
+        let topics = self.image.iter().flat_map(|image| image.topics().iter());
+        for topic in topics.filter(|topic| is_selected(topic.name.as_str())) {
             let all = topic.partitions.keys().map(|number| TopicPartition::new(topic.name.clone(), *number));
             let absent = all.filter(|partition| !self.location.at(&self.path_of(partition)).exists());
             own.extend(absent.filter(|partition| self.absence_reason(partition) == AbsenceReason::Lost));

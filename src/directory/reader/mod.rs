@@ -14,6 +14,7 @@ mod copying;
 mod joined;
 mod lag;
 mod log_dirs;
+mod looks;
 mod metadata;
 mod prefix;
 mod records;
@@ -85,6 +86,7 @@ pub struct Directory {
     salvage: Option<salvage::Salvage>,
     named_tier: tier::NamedTier,
     prefix_tier: Option<prefix::PrefixTier>,
+    looks: looks::Looks,
 }
 
 impl Directory {
@@ -140,6 +142,7 @@ impl Directory {
             salvage: None,
             named_tier: tier::NamedTier::default(),
             prefix_tier: None,
+            looks: looks::Looks::default(),
         })
     }
 
@@ -255,15 +258,11 @@ impl Directory {
         self.image.as_ref()
     }
 
-    /// `None` if the partition is not in this directory. After an unclean stop, the log ends where recovery will end it.
-    pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
-        self.open_log(partition, self.copy.is_none_or(|copy| copy.is_continued))
-    }
-
     fn open_log(
         &self,
         partition: &TopicPartition,
         follows_recovery: bool,
+        open: impl Fn(&DirectoryReader, &TopicPartition, Situation) -> Result<Option<LogReader>, StorageError>,
     ) -> anyhow::Result<Option<LogReader>> {
         if let Some(salvage) = &self.salvage {
             return Ok(salvage.log(partition).cloned());
@@ -277,7 +276,11 @@ impl Directory {
             return Ok(found.log);
         }
         let open = |facts| {
-            self.reader_of(partition).log(partition, Situation::of(&partition.topic, DirKind::Current, facts))
+            open(
+                self.reader_of(partition),
+                partition,
+                Situation::of(&partition.topic, DirKind::Current, facts),
+            )
         };
         let is_metadata_log = partition.topic.as_str() == METADATA_TOPIC;
         let facts = self.facts(partition);
@@ -367,18 +370,23 @@ impl Directory {
     /// Like [`Directory::end_offset`], but rereads the checkpoint, for readers that follow the log.
     pub fn current_end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
         if !self.ends_at_high_watermark(partition) {
-            return Ok(log.log_end_offset()?);
+            return Ok(log.poll_end_offset()?);
         }
         let high_watermark = self.reader_of(partition).checkpoint_entry(HIGH_WATERMARK_FILE, partition)?;
-        Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
+        Ok(high_watermark
+            .unwrap_or_default()
+            .min(log.poll_end_offset()?)
+            .max(log.current().log_start_offset()?))
     }
 
     /// See [`klamm_client::overtaking`]. Zero if the partition is not here.
     pub fn cleanable_end(&self, partition: &TopicPartition) -> anyhow::Result<Offset> {
-        let Some(log) = self.log(partition)? else { return Ok(Offset::ZERO) };
+        let Some(log) = self.current_log(partition)? else { return Ok(Offset::ZERO) };
         let mut end = log.cleanable_end()?;
         // The cleaner stops at an open transaction. If damage hides those, it may have got further.
-        if let Ok(stable) = self.last_stable_offset(partition, log.log_end_offset()?) {
+        if self.may_have_open_transactions()
+            && let Ok(stable) = log.last_stable_offset(log.log_end_offset()?)
+        {
             end = end.min(stable);
         }
         // A running replica's cleaner goes by a high watermark that is ahead of its checkpoint.
@@ -387,16 +395,20 @@ impl Directory {
 
     /// The first offset of the oldest transaction that is open at `end`, or else `end`.
     pub fn last_stable_offset(&self, partition: &TopicPartition, end: Offset) -> anyhow::Result<Offset> {
+        if !self.may_have_open_transactions() {
+            return Ok(end);
+        }
+        Ok(self.log(partition)?.map_or(Ok(end), |log| log.last_stable_offset(end))?)
+    }
+
+    fn may_have_open_transactions(&self) -> bool {
         let never_had_transactions = !self.is_metadata_damaged
             && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_STATE_TOPIC).is_none())
             // A backup has the transactions of its source, without their coordinator.
             && !Marker::exists(&*self.location.disk(), self.location.path())
             && self.prefix_tier.is_none();
         // A salvage continues after an open transaction.
-        if never_had_transactions || self.salvage.is_some() {
-            return Ok(end);
-        }
-        Ok(self.log(partition)?.map_or(Ok(end), |log| log.last_stable_offset(end))?)
+        !never_had_transactions && self.salvage.is_none()
     }
 
     /// Whether it is a replica, whose last records may be uncommitted and are left out.

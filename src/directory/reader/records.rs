@@ -20,7 +20,10 @@ pub struct PartitionReader {
     directory: Arc<Directory>,
     assignment: Assignment,
     topic: Arc<str>,
+    /// It shows the current files.
     log: LogReader,
+    /// The log as the directory gave it, which may be a look. It is dropped once the reader has reached the end.
+    opened: LogReader,
     /// The assignment's topic id, or else that of the opened log. A different id means that the topic was recreated.
     topic_id: Option<Uuid>,
     cursor: LogCursor,
@@ -83,7 +86,8 @@ impl PartitionReader {
             topic_id: log.topic_id().ok().flatten(),
             cursor: log.cursor(Offset(assignment.start)).checking_segments(),
             transactions: log.transactions(),
-            log,
+            log: log.current(),
+            opened: log,
             position: assignment.start,
             read_bytes,
             assignment,
@@ -163,7 +167,12 @@ impl PartitionReader {
             match read? {
                 Some(event) => return Ok(Some(event)),
                 None if !self.notices.is_empty() => {}
-                None if self.stage == Stage::Reading => self.check_end(),
+                None if self.stage == Stage::Reading => {
+                    self.check_end();
+                    if follows {
+                        return Ok(self.take_notice());
+                    }
+                }
                 // A bounded read ends at the last visible record: it does not wait for open transactions.
                 None => return Ok((!follows).then(|| ConsumerEvent::Ended(self.partition()))),
             }
@@ -188,6 +197,9 @@ impl PartitionReader {
 
     fn check_start(&mut self) {
         self.stage = Stage::Reading;
+        if !self.opened.has_same_files() {
+            self.drop_look();
+        }
         if let Ok(remote) = self.log.remote_offsets()
             && self.position < remote.end.0
             && self.assignment.end.is_none_or(|end| self.position < end)
@@ -197,29 +209,49 @@ impl PartitionReader {
             self.position = remote.end.0;
             self.cursor.seek(remote.end);
         }
-        if self.log.log_start_offset().is_ok_and(|start| self.position <= start.0) {
+        if self.opened.log_start_offset().is_ok_and(|start| self.position <= start.0) {
             // Outside its log directory, a trimmed log begins before its first leader epoch, and has lost nothing.
             let is_loss = |damage: &Damage| {
                 (self.directory.salvage.is_none() || !damage.offsets.is_empty())
                     && !self.directory.is_left_out(&self.assignment.partition, damage)
             };
-            let damage = self.log.damage_at_start().map(|damage| damage.filter(is_loss));
+            let damage = self.opened.damage_at_start().map(|damage| damage.filter(is_loss));
             self.note(damage);
         }
-        self.notices.extend(self.directory.lost_high_watermark(&self.assignment.partition, &self.log));
+        self.notices.extend(self.directory.lost_high_watermark(&self.assignment.partition, &self.opened));
     }
 
     fn check_end(&mut self) {
         self.stage = Stage::CaughtUp;
-        let damage = self.log.damage_at_end();
-        let log_end = self.directory.end_offset(&self.assignment.partition, &self.log);
-        if self.assignment.end.is_none_or(|end| log_end.is_ok_and(|log_end| end >= log_end.0)) {
-            self.note(damage);
+        let opened = self.drop_look();
+        let partition = self.partition();
+        let log = if self.is_checked_by(&opened) { opened } else { self.log.clone() };
+        let is_at_log_end =
+            |end| self.directory.end_offset(&partition, &log).is_ok_and(|log_end| end >= log_end.0);
+        if self.assignment.end.is_none_or(is_at_log_end) {
+            self.note(log.damage_at_end());
             if self.assignment.end.is_some() {
-                self.notices.extend(self.directory.unknown_end(&self.assignment.partition, &self.log));
+                self.notices.extend(self.directory.unknown_end(&partition, &log));
             }
         }
         self.notices.extend(std::mem::take(&mut self.skipped).summary());
+    }
+
+    /// Returns the log as it was opened.
+    fn drop_look(&mut self) -> LogReader {
+        self.cursor.drop_look();
+        std::mem::replace(&mut self.opened, self.log.clone())
+    }
+
+    /// Whether the read has ended where `look` lets one expect, and the log is still as it was then.
+    fn is_checked_by(&self, look: &LogReader) -> bool {
+        if !look.has_same_end() {
+            return false;
+        }
+        match self.assignment.end {
+            Some(end) => self.position >= end,
+            None => look.log_end_offset().is_ok_and(|end| self.position == end.0),
+        }
     }
 
     fn note_damage(&mut self, damage: &Damage) {

@@ -12,7 +12,9 @@ use std::sync::{Arc, OnceLock};
 use anyhow::{Context as _, bail};
 use klamm_bucket::{Location, ReadDisk};
 use klamm_log_reader::inspect::{Content, first_intact};
-use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles, TransactionOutcome, TransactionOutcomes};
+use klamm_log_reader::{
+    DirectoryReader, LogReader, LoneSegment, PartitionFiles, TransactionOutcome, TransactionOutcomes,
+};
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
@@ -270,7 +272,7 @@ fn log_of_partition_dir(
     findings: &Findings,
 ) -> LogReader {
     let found = whole.map(|whole| {
-        let log = whole.open_log(partition, false)?;
+        let log = whole.open_log(partition, false, DirectoryReader::log)?;
         let committed = log
             .as_ref()
             .filter(|_| whole.ends_at_high_watermark(partition))

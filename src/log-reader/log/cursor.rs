@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
@@ -79,6 +80,13 @@ impl LogCursor {
         self.at = None;
     }
 
+    /// From now on, it sees the current files, even if it began with [a look](crate::DirectoryReader::look_at).
+    pub fn drop_look(&mut self) {
+        if self.log.is_look() {
+            self.log = self.log.current();
+        }
+    }
+
     /// Reads intact batches that start below `before`: at most `max_bytes`, but at least one. Returns `None` at the
     /// current end of the log.
     ///
@@ -121,7 +129,11 @@ impl LogCursor {
             let is_remote = self.log.source.has_checksums(current.base);
             let request = ReadRequest { offsets: self.next..before, max_bytes, skips_gaps, is_remote };
             let found = current.read(&request);
-            let continues = match found.map_err(|error| self.log.read_error(current.base, error))? {
+            let found = found.map_err(|error| self.log.read_error(current.base, error))?;
+            if !self.is_as_listed(&found, before) {
+                self.drop_look();
+            }
+            let continues = match found {
                 ReadResult::Batches { bytes, next } => {
                     self.next = next;
                     return Ok(Some(bytes));
@@ -135,6 +147,22 @@ impl LogCursor {
             }
         }
         Ok(None)
+    }
+
+    /// Whether the list of segments is enough to continue after `found`.
+    fn is_as_listed(&self, found: &ReadResult, before: Offset) -> bool {
+        let Some(current) = &self.at else { return false };
+        let slot = self.segments.partition_point(|segment| segment.base <= current.base);
+        match (found, self.segments.get(slot)) {
+            (ReadResult::Batches { .. }, _) => true,
+            (ReadResult::End, Some(following)) => following.base == self.next,
+            // A caller that names an offset expects records up to there.
+            (ReadResult::End, None) => {
+                let is_whole = self.segments.last().is_some_and(|last| last.bytes <= current.position);
+                is_whole && before == Offset(i64::MAX) && current.base <= self.next
+            }
+            (ReadResult::Gap(_) | ReadResult::BadBytes { .. }, _) => false,
+        }
     }
 
     /// Like [`LogCursor::read`], but reports damage to `on_damage` and continues.
@@ -175,13 +203,19 @@ impl LogCursor {
             self.list_beyond(self.next)?;
             let slot = self.segments.partition_point(|segment| segment.base <= self.next).saturating_sub(1);
             let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
-            if let Some(file) = self.log.source.open(segment.base, Suffix::Log)? {
+            if let Some(file) = self.open(segment.base)? {
                 let position = self.log.position_at_or_before(&segment, &*file, self.next)?;
                 self.at = Some(SegmentPosition::new(segment.base, file, position, self.next));
                 return Ok(());
             }
-            self.segments.clear();
+            self.reopen();
         }
+    }
+
+    /// `None` if the segment has to be listed again.
+    fn open(&self, base: Offset) -> Result<Option<Arc<dyn ReadFile>>, StorageError> {
+        let file = self.log.source.open(base, Suffix::Log)?;
+        Ok(file.filter(|file| !self.checks_segments || !self.log.contradicts_look(base, &**file)))
     }
 
     /// Updates the list of segments if `offset` is in the last. Only that one can have grown or been followed by a new one.
@@ -223,6 +257,7 @@ impl LogCursor {
     }
 
     fn reopen(&mut self) {
+        self.drop_look();
         self.segments.clear();
         self.at = None;
     }
@@ -234,7 +269,7 @@ impl LogCursor {
     }
 
     fn enter(&mut self, base: Offset) -> Result<(), StorageError> {
-        match self.log.source.open(base, Suffix::Log)? {
+        match self.open(base)? {
             Some(file) => self.at = Some(SegmentPosition::new(base, file, 0, self.next)),
             None => self.reopen(),
         }

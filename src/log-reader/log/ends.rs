@@ -12,12 +12,14 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
+use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner};
 use klamm_storage::source::SegmentFile;
 use klamm_storage::{Damage, DamageKind, StorageError};
-use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, plural};
+use klamm_types::{METADATA_TOPIC, Offset, plural};
 
 use super::LogReader;
 use crate::directory::DirectoryReader;
@@ -33,10 +35,25 @@ pub(super) struct SegmentEnd {
     pub(super) torn: Option<(u64, String)>,
     /// The file has offsets below the one in its name.
     pub(super) is_misnamed: bool,
-    /// The leader epoch of the last complete batch.
-    pub(super) last_epoch: Option<LeaderEpoch>,
+    /// The last complete batch, unless it is from before Kafka 0.11.
+    pub(super) last_batch: Option<LastBatch>,
     /// Where the segment would end if its last batch began where the previous one ended.
     pub(super) contiguous_next: Offset,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LastBatch {
+    position: u64,
+    pub(super) header: BatchHeader,
+}
+
+impl LastBatch {
+    /// Whether `file` has this header, with its offsets and its checksum, at this position.
+    pub(super) fn is_in(&self, file: &dyn ReadFile) -> bool {
+        let mut bytes = [0; BATCH_HEADER_SIZE];
+        let Ok(filled) = file.read_at(&mut bytes, self.position) else { return false };
+        BatchHeader::parse(&bytes[..filled]).is_ok_and(|header| header == self.header)
+    }
 }
 
 impl SegmentEnd {
@@ -46,7 +63,7 @@ impl SegmentEnd {
             next: segment.base,
             torn: None,
             is_misnamed: false,
-            last_epoch: None,
+            last_batch: None,
             contiguous_next: segment.base,
         }
     }
@@ -111,6 +128,10 @@ impl LogReader {
 
     /// Checks that the log starts where retention and DeleteRecords left it.
     pub fn damage_at_start(&self) -> Result<Option<Damage>, StorageError> {
+        self.check(Self::check_start)
+    }
+
+    fn check_start(&self) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| !self.situation.is_tiered())
         else {
             return Ok(None);
@@ -148,6 +169,10 @@ impl LogReader {
 
     /// Checks that the log has not lost its end, and does not end with a partial batch that no broker is still writing.
     pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
+        self.check(Self::check_end)
+    }
+
+    fn check_end(&self) -> Result<Option<Damage>, StorageError> {
         let end = self.end()?;
         if end.is_none()
             && let Some((directory, partition)) = &self.log_dir
@@ -167,7 +192,7 @@ impl LogReader {
     /// Detects a missing or empty last segment after an unclean shutdown, when no checkpoint covers it.
     fn lost_last_segment(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, _)) = &self.log_dir else { return Ok(None) };
-        let next = end.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start));
+        let next = self.offset_after(end);
         let last = self.files(Suffix::TimeIndex)?.into_iter().max();
         let Some(base) = last.filter(|base| *base >= next || end.is_none()) else { return Ok(None) };
         let was_written = has_time_entries(&*self.source, base);
@@ -192,7 +217,7 @@ impl LogReader {
     /// Compares `end` with the checkpoints and the producer snapshots, and checks the trailing bytes.
     fn early_end(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
-        let next = end.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start));
+        let next = self.offset_after(end);
         let torn = end.and_then(|end| end.torn.as_ref());
         let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
         let reached = self.reached_offset();
@@ -268,6 +293,38 @@ impl LogReader {
         }
     }
 
+    pub(super) fn offset_after(&self, end: Option<&SegmentEnd>) -> Offset {
+        end.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start))
+    }
+
+    /// The current [`Self::log_end_offset`], for a reader that asks again and again. It reads only one header if the last
+    /// segment is as before.
+    pub fn poll_end_offset(&self) -> Result<Offset, StorageError> {
+        let log = self.current();
+        if log.fixed_end.is_some() {
+            return log.log_end_offset();
+        }
+        let end = log.end_by(|segment| {
+            let polled = log.polled_end.lock().clone();
+            let end = match polled {
+                Some(end) if end.segment == segment && log.still_ends_at(&end)? => end,
+                _ => log.scan_to_end(segment)?,
+            };
+            *log.polled_end.lock() = Some(end.clone());
+            Ok(end)
+        })?;
+        Ok(log.offset_after(end.as_ref()))
+    }
+
+    /// For a segment whose size is the same. A preallocated one grows without a change of its size, but counts as torn.
+    fn still_ends_at(&self, end: &SegmentEnd) -> Result<bool, StorageError> {
+        if end.segment.bytes == 0 {
+            return Ok(true);
+        }
+        let (Some(batch), None) = (&end.last_batch, &end.torn) else { return Ok(false) };
+        Ok(self.source.open(end.segment.base, Suffix::Log)?.is_some_and(|file| batch.is_in(&*file)))
+    }
+
     pub(super) fn end_by(
         &self,
         segment_end: impl Fn(SegmentFile) -> Result<SegmentEnd, StorageError>,
@@ -281,6 +338,7 @@ impl LogReader {
             if end.contiguous_next != end.next
                 && end.torn.is_none()
                 && self.clean_end() == Some(end.contiguous_next)
+                && self.current().clean_end() == Some(end.contiguous_next)
             {
                 end.next = end.contiguous_next;
             }
@@ -293,8 +351,18 @@ impl LogReader {
         Ok(found)
     }
 
-    /// Scans the batch headers from the last index entry on.
     pub(super) fn segment_end(&self, segment: SegmentFile) -> Result<SegmentEnd, StorageError> {
+        let Some(look) = &self.look else { return self.scan_to_end(segment) };
+        if let Some(known) = look.ends.lock().get(&segment.base).filter(|end| end.segment == segment) {
+            return Ok(known.clone());
+        }
+        let end = self.scan_to_end(segment)?;
+        look.ends.lock().entry(segment.base).or_insert_with(|| end.clone());
+        Ok(end)
+    }
+
+    /// Scans the batch headers from the last index entry on.
+    fn scan_to_end(&self, segment: SegmentFile) -> Result<SegmentEnd, StorageError> {
         let mut end = SegmentEnd::of_empty(segment);
         let Some(file) = self.source.open(segment.base, Suffix::Log)? else { return Ok(end) };
         let read = |error| self.read_error(segment.base, error);
@@ -308,7 +376,8 @@ impl LogReader {
                     end.is_misnamed |= batch.position == 0 && batch.base_offset < segment.base;
                     end.contiguous_next = end.next + (batch.last_offset - batch.base_offset) + 1;
                     end.next = batch.last_offset.next();
-                    end.last_epoch = batch.header.map(|header| header.leader_epoch);
+                    end.last_batch =
+                        batch.header.map(|header| LastBatch { position: batch.position, header });
                 }
                 Err(ScanError::Io(error)) => return Err(read(error)),
                 Err(ScanError::Broken { position, why, .. }) => {
@@ -328,6 +397,7 @@ impl LogReader {
     /// Whether a broker may be writing the batch at `offset` at this moment.
     fn may_be_writing(&self, offset: Offset) -> Result<bool, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(false) };
+        let directory = directory.current();
         Ok(directory.is_in_use()?
             && directory.current_recovery_point(partition).is_none_or(|synced| synced <= offset))
     }

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_record::NO_TIMESTAMP;
+use klamm_record::{BatchHeader, NO_TIMESTAMP};
 use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::producer_snapshot::{self, SnapshotEntry};
@@ -40,16 +40,21 @@ impl LogReader {
         segments: &[SegmentFile],
         slot: usize,
     ) -> Result<Option<Damage>, StorageError> {
-        if segments[slot].bytes == 0
-            || self.source.has_checksums(segments[slot].base)
-            || !self.is_suspect(segments, slot)?
-        {
+        let SegmentFile { base, bytes } = segments[slot];
+        let has_passed = self.look.as_ref().is_some_and(|look| look.unsuspected.lock().contains(&base));
+        if bytes == 0 || has_passed || self.source.has_checksums(base) {
+            return Ok(None);
+        }
+        if !self.is_suspect(segments, slot)? {
+            if let Some(look) = &self.look {
+                look.unsuspected.lock().insert(base);
+            }
             return Ok(None);
         }
         // A broker may have replaced or truncated the files meanwhile, so only what is seen twice counts.
-        let base = segments[slot].base;
-        let found = self.examine(base)?;
-        let is_settled = found.is_some() && !self.is_being_cleaned()? && self.examine(base)? == found;
+        let log = self.current();
+        let found = log.examine(base)?;
+        let is_settled = found.is_some() && !log.is_being_cleaned()? && log.examine(base)? == found;
         Ok(found.filter(|_| is_settled))
     }
 
@@ -86,18 +91,20 @@ impl LogReader {
             return Ok(true);
         }
         let epochs = self.first_read_epochs.get_or_init(|| self.leader_epochs().unwrap_or_default());
-        if end.last_epoch.is_some_and(|epoch| contradicts_epochs(epochs, epoch, end.next.previous())) {
+        let last = end.last_batch.map(|batch| batch.header);
+        if last.is_some_and(|last| contradicts_epochs(epochs, last.leader_epoch, end.next.previous())) {
             return Ok(true);
         }
         // Brokers write a snapshot at the end of each segment.
         if let Some(entry) = self.snapshot_at(end.next).get(&(end.next.previous()))
-            && self
-                .header_at(&segment, entry.last_offset)?
-                .is_some_and(|batch| !is_last_batch_of(entry, &batch))
+            && last.is_none_or(|last| !is_last_header_of(entry, &last))
         {
             return Ok(true);
         }
         let Ok(Some(entry)) = self.last_time_entry(&segment, |_| true) else { return Ok(false) };
+        if let Some(last) = last.filter(|last| (last.base_offset..end.next).contains(&entry.offset)) {
+            return Ok(last.max_timestamp_ms != entry.timestamp_ms);
+        }
         let batch = self.header_at(&segment, entry.offset).ok().flatten();
         Ok(batch.is_none_or(|batch| batch.max_timestamp_ms != entry.timestamp_ms))
     }
@@ -235,15 +242,17 @@ pub fn contradicts_epochs(listed: &[(LeaderEpoch, Offset)], epoch: LeaderEpoch, 
 }
 
 pub fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
-    batch.header.is_some_and(|header| {
-        // A marker replaces the entry's timestamp, and a command's exit removes it, and the cleaner may lower the batch's.
-        let may_differ = entry.coordinator_epoch >= 0
-            || entry.timestamp_ms == NO_TIMESTAMP
-            || header.is_transactional()
-            || shows_compaction(&header);
-        header.producer_id == entry.producer_id
-            && batch.last_offset == entry.last_offset
-            && header.last_sequence() == entry.last_sequence
-            && (may_differ || batch.max_timestamp_ms == entry.timestamp_ms)
-    })
+    batch.header.is_some_and(|header| is_last_header_of(entry, &header))
+}
+
+fn is_last_header_of(entry: &SnapshotEntry, header: &BatchHeader) -> bool {
+    // A marker replaces the entry's timestamp, and a command's exit removes it, and the cleaner may lower the batch's.
+    let may_differ = entry.coordinator_epoch >= 0
+        || entry.timestamp_ms == NO_TIMESTAMP
+        || header.is_transactional()
+        || shows_compaction(header);
+    header.producer_id == entry.producer_id
+        && header.next_offset().previous() == entry.last_offset
+        && header.last_sequence() == entry.last_sequence
+        && (may_differ || header.max_timestamp_ms == entry.timestamp_ms)
 }

@@ -18,6 +18,40 @@ use super::{LogCursor, LogReader};
 
 const OFFSET_ENTRY_BYTES: u64 = 8;
 const TIME_ENTRY_BYTES: u64 = 12;
+/// The default of `index.interval.bytes`. With another, a search only takes longer.
+const USUAL_INTERVAL_BYTES: u64 = 4_096;
+
+/// The entries of an index among which a search has ended.
+#[derive(Debug)]
+pub(super) struct IndexWindow {
+    segment: SegmentFile,
+    entry_bytes: usize,
+    entries: Vec<u8>,
+    has_first: bool,
+    has_last: bool,
+}
+
+impl IndexWindow {
+    /// Whether the last entry that satisfies `holds` cannot be outside the window.
+    fn decides(&self, holds: impl Fn(&[u8]) -> bool) -> bool {
+        let entries = || self.entries.chunks_exact(self.entry_bytes);
+        (self.has_first || entries().next().is_some_and(&holds))
+            && (self.has_last || entries().next_back().is_some_and(|entry| !holds(entry)))
+    }
+
+    fn last(&self, holds: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
+        let entries = Vec::from_iter(self.entries.chunks_exact(self.entry_bytes));
+        let last = entries[..entries.partition_point(|entry| holds(entry))].last();
+        last.filter(|entry| holds(entry)).map(|entry| entry.to_vec())
+    }
+
+    /// Frees the preallocated space, except for an entry that shows where it begins.
+    fn shrink(&mut self) {
+        let used = self.entries.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        self.entries.truncate(used.next_multiple_of(self.entry_bytes) + self.entry_bytes);
+        self.entries.shrink_to_fit();
+    }
+}
 
 impl LogReader {
     /// The first record with a timestamp at or after `timestamp_ms`. As in ListOffsets, that may be a transaction marker.
@@ -204,7 +238,7 @@ impl LogReader {
                 let (last_offset, position) = entry(bytes);
                 position > 0 && position < limit && last_offset <= offset
             };
-            let found = self.last_slot(segment.base, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
+            let found = self.last_slot(segment, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
             let Some((last_offset, position)) = found.map(|bytes| entry(&bytes)) else { return Ok(0) };
             match Scanner::new(file, position, segment.bytes, &mut [0; BATCH_HEADER_SIZE]).next() {
                 // Before Kafka 2.0, an entry has the first offset of its batch, which a compressed old message does not show.
@@ -232,52 +266,74 @@ impl LogReader {
         };
         // An entry with timestamp 0 is preallocated space.
         let holds = |bytes: &[u8]| entry(bytes).timestamp_ms > 0 && holds(entry(bytes).timestamp_ms);
-        let found = self.last_slot(segment.base, Suffix::TimeIndex, TIME_ENTRY_BYTES, holds)?;
+        let found = self.last_slot(segment, Suffix::TimeIndex, TIME_ENTRY_BYTES, holds)?;
         Ok(found.map(|bytes| entry(&bytes)))
     }
 
     /// Binary search for the last entry that satisfies `holds`, which must be true for a prefix of the entries.
     fn last_slot(
         &self,
-        base: Offset,
+        segment: &SegmentFile,
         suffix: Suffix,
         entry_bytes: u64,
         holds: impl Fn(&[u8]) -> bool,
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        match self.search_index(base, suffix, entry_bytes, holds) {
-            Err(_) if self.is_salvaged => Ok(None),
-            found => found,
+        if let Some(look) = &self.look
+            && let Some(window) = look.index_windows.lock().get(&suffix)
+            && window.segment == *segment
+            && window.decides(&holds)
+        {
+            return Ok(window.last(holds));
         }
+        let window = match self.search_index(segment, suffix, entry_bytes, &holds) {
+            Err(_) if self.is_salvaged => None,
+            window => window?,
+        };
+        let Some(mut window) = window else { return Ok(None) };
+        let found = window.last(holds);
+        if let Some(look) = &self.look {
+            window.shrink();
+            look.index_windows.lock().insert(suffix, window);
+        }
+        Ok(found)
     }
 
     fn search_index(
         &self,
-        base: Offset,
+        segment: &SegmentFile,
         suffix: Suffix,
         entry_bytes: u64,
         holds: impl Fn(&[u8]) -> bool,
-    ) -> Result<Option<Vec<u8>>, StorageError> {
-        let Some(file) = self.source.open(base, suffix)? else { return Ok(None) };
-        let read = |error| StorageError::io("read", &self.source.path(base, suffix))(error);
+    ) -> Result<Option<IndexWindow>, StorageError> {
+        let Some(file) = self.source.open(segment.base, suffix)? else { return Ok(None) };
+        let read = |error| StorageError::io("read", &self.source.path(segment.base, suffix))(error);
+        let count = file.len().map_err(read)? / entry_bytes;
+        let window_count = LOOKUP_WINDOW as u64 / entry_bytes;
+        // An active index is mostly preallocated space, and most searches of a full one end among its last entries.
+        let mut guess = Some((segment.bytes / USUAL_INTERVAL_BYTES).min(count.saturating_sub(window_count)));
         let mut entry = vec![0; entry_bytes as usize];
-        let mut found = None;
         let mut low = 0;
-        let mut high = file.len().map_err(read)? / entry_bytes;
-        while (high - low) * entry_bytes > LOOKUP_WINDOW as u64 {
-            let middle = low + (high - low) / 2;
-            let count = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;
-            if count == entry.len() && holds(&entry) {
-                found = Some(entry.clone());
+        let mut high = count;
+        while high - low > window_count {
+            let middle = guess.take().map_or(low + (high - low) / 2, |guess| guess.max(window_count));
+            let filled = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;
+            if filled == entry.len() && holds(&entry) {
                 low = middle + 1;
             } else {
                 high = middle;
             }
         }
-        let mut rest = vec![0; ((high - low) * entry_bytes) as usize];
-        let filled = file.read_at(&mut rest, low * entry_bytes).map_err(read)?;
-        let rest = Vec::from_iter(rest[..filled].chunks_exact(entry.len()));
-        let last = rest[..rest.partition_point(|entry| holds(entry))].last().filter(|entry| holds(entry));
-        Ok(last.map(|entry| entry.to_vec()).or(found))
+        let slots = low.saturating_sub(1)..count.min(high + 1);
+        let mut entries = vec![0; ((slots.end - slots.start) * entry_bytes) as usize];
+        let filled = file.read_at(&mut entries, slots.start * entry_bytes).map_err(read)?;
+        entries.truncate(filled - filled % entry.len());
+        Ok(Some(IndexWindow {
+            segment: *segment,
+            entry_bytes: entry.len(),
+            entries,
+            has_first: slots.start == 0,
+            has_last: slots.end == count,
+        }))
     }
 }
 

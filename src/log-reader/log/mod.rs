@@ -8,6 +8,7 @@ mod ends;
 mod foreign;
 mod indexes;
 mod leftovers;
+mod look;
 mod salvage;
 mod segment_read;
 mod splice;
@@ -33,6 +34,7 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
 use klamm_storage::{CleanupPolicy, Damage, DamageKind, Situation, StorageError};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
+use parking_lot::Mutex;
 pub use splice::{Splice, Stretch};
 pub use time_ranges::OtherTimes;
 pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
@@ -40,7 +42,7 @@ pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
 use crate::directory::{DirectoryReader, parse_file};
 use klamm_storage::gaps::{self, CompactionState, GapDetector, GapVerdict};
 
-/// One partition's log. Each call sees the current state of its files.
+/// One partition's log. Each call sees the current state of its files, unless it is [a look](DirectoryReader::look_at).
 #[derive(Debug, Clone)]
 pub struct LogReader {
     source: Arc<dyn SegmentSource>,
@@ -59,6 +61,10 @@ pub struct LogReader {
     fixed_end: Option<(SegmentFile, ends::SegmentEnd)>,
     /// The leader epochs as they were first read, for a check that is made of every segment.
     first_read_epochs: Arc<OnceLock<Vec<(LeaderEpoch, Offset)>>>,
+    /// Set by [`DirectoryReader::look_at`]. It is also the `source`.
+    look: Option<Arc<look::Look>>,
+    /// The end of the last segment that was scanned for [`LogReader::poll_end_offset`], or for the look.
+    polled_end: Arc<Mutex<Option<ends::SegmentEnd>>>,
 }
 
 impl DirectoryReader {
@@ -95,6 +101,8 @@ impl LogReader {
             is_salvaged: false,
             fixed_end: None,
             first_read_epochs: Arc::default(),
+            look: None,
+            polled_end: Arc::default(),
         }
     }
 
@@ -111,7 +119,7 @@ impl LogReader {
     /// Reads the same log from another source.
     #[must_use]
     pub fn with_source(self, source: Arc<dyn SegmentSource>) -> Self {
-        Self { source, ..self }
+        Self { source, ..self.current() }
     }
 
     /// Leaves out the records before `start`.
@@ -154,6 +162,10 @@ impl LogReader {
         Ok(self.source.segments_from(offset, 1)?.pop())
     }
 
+    pub fn has_segments(&self) -> Result<bool, StorageError> {
+        Ok(self.segment_with(Offset(i64::MAX))?.is_some() || !self.segments()?.is_empty())
+    }
+
     /// Bytes of all its `.log` files.
     pub fn size_bytes(&self) -> Result<u64, StorageError> {
         Ok(self.segments()?.iter().map(|segment| segment.bytes).sum())
@@ -176,7 +188,7 @@ impl LogReader {
 
     /// The offset after the last complete batch.
     pub fn log_end_offset(&self) -> Result<Offset, StorageError> {
-        Ok(self.end()?.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start)))
+        Ok(self.offset_after(self.end()?.as_ref()))
     }
 
     /// The first offset of the active segment, from which on the cleaner has seen no record.
@@ -230,7 +242,7 @@ impl LogReader {
 
     /// Whether a broker or a command may be writing to the log.
     pub fn is_in_use(&self) -> Result<bool, StorageError> {
-        self.log_dir.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
+        self.log_dir.as_ref().map_or(Ok(false), |(directory, _)| directory.current().is_in_use())
     }
 
     /// The offsets in the names of the files with this suffix.

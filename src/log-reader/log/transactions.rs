@@ -123,7 +123,9 @@ fn read_from(cursor: &mut LogCursor, from: Offset, end: Offset) -> Result<Option
 
 impl LogReader {
     pub fn transactions(&self) -> LogTransactions {
-        LogTransactions { log: self.clone(), cursor: self.cursor(Offset::ZERO), ahead: ReadAhead::default() }
+        // A marker may have been written since a look.
+        let log = self.current();
+        LogTransactions { cursor: log.cursor(Offset::ZERO), log, ahead: ReadAhead::default() }
     }
 
     /// The first offset of the oldest transaction that is open at `end`, or else `end`. As in a broker's startup, it

@@ -28,6 +28,13 @@ impl LogReader {
 
     /// The offset that the log had reached, if it awaits its recovery.
     pub(super) fn reached_offset(&self) -> Option<Offset> {
+        match &self.look {
+            Some(look) => *look.reached_offset.get_or_init(|| self.read_reached_offset()),
+            None => self.read_reached_offset(),
+        }
+    }
+
+    fn read_reached_offset(&self) -> Option<Offset> {
         let (directory, partition) = self.log_dir.as_ref().filter(|_| self.awaits_recovery())?;
         let checkpointed = Checkpointed {
             directory: State::Unclean,
@@ -79,6 +86,9 @@ impl LogReader {
         if !forecast.has_late_damage.get_or_init(|| self.has_damage_from(reached).unwrap_or(false)) {
             return None;
         }
+        if self.is_look() {
+            return self.current().recovery_cut();
+        }
         let cut = self.preview(&forecast)?.cut_offset;
         (reached <= cut && cut < self.log_end_offset().ok()?).then_some(cut)
     }
@@ -91,10 +101,11 @@ impl LogReader {
             && let Some(forecast) = self.forecast()
             && let Some(preview) = self.preview(&forecast)
         {
+            log = log.current();
             log.source = Arc::new(RecoveredFiles {
                 recovered: PartitionFiles::new(Arc::clone(&preview.disk), self.dir()),
-                stored: Arc::clone(&self.source),
-                stored_segments: self.segments()?,
+                stored: Arc::clone(&log.source),
+                stored_segments: log.segments()?,
                 has_changed: AtomicBool::new(false),
             });
         }

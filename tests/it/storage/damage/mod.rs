@@ -10,6 +10,7 @@ mod faults;
 mod first_segments;
 mod fixture;
 mod following;
+mod looks;
 mod losses;
 mod markers;
 mod matrix;
