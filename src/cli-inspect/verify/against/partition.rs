@@ -242,9 +242,7 @@ impl Run<'_> {
             if !self.comparison.has_pending() {
                 break;
             }
-            let ranges =
-                self.sides[side].ranges(std::slice::from_ref(&self.pair.partitions[side].partition)).await;
-            let end = ranges.into_values().flatten().next().map_or(0, |range| range.end);
+            let end = self.sides[side].current_end(&self.pair.partitions[side].partition).await;
             reads[1 - side].is_lost = true;
             reads[side].is_lost = false;
             reads[side].is_at_end = false;

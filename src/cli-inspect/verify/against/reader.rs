@@ -73,6 +73,8 @@ impl Reader {
         let mut rest = up_convert(&stored).map_err(damaged)?;
         while !rest.is_empty() {
             let checked = match Batch::first(&rest) {
+                // A cursor has checked the CRC.
+                Ok(batch) if matches!(self.source, Source::Files(_)) => Checked { batch, error: None },
                 Ok(batch) => Checked::new(batch),
                 // The next read starts at this batch, and reports it unless the response merely ended inside it.
                 Err(_) if !batches.is_empty() => break,

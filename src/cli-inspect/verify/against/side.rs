@@ -57,8 +57,9 @@ impl Side {
                 Self { name, store: Store::Cluster(connection.cluster(output).await?) }
             }
             Target::Dir(dir) => {
-                let store = Store::Directory(Arc::new(open_directory(&dir, output)?));
-                Self { name: dir.display().to_string().into(), store }
+                let directory = open_directory(&dir, output)?;
+                directory.keep_looks();
+                Self { name: dir.display().to_string().into(), store: Store::Directory(Arc::new(directory)) }
             }
         })
     }
@@ -99,22 +100,32 @@ impl Side {
         Ok(topics)
     }
 
+    /// Where a partition ends by now, or 0.
+    pub(super) async fn current_end(&self, partition: &TopicPartition) -> i64 {
+        if let Store::Directory(directory) = &self.store {
+            directory.drop_looks();
+        }
+        let ranges = self.ranges(std::slice::from_ref(partition)).await;
+        ranges.into_values().flatten().next().map_or(0, |range| range.end)
+    }
+
     pub(super) async fn ranges(&self, partitions: &[TopicPartition]) -> Ranges {
-        let range = |(start, end): (FoundOffset, FoundOffset)| {
-            start.offset.map_or(0, |start| start.0)..end.offset.map_or(0, |end| end.0)
-        };
         match &self.store {
             Store::Cluster(cluster) => {
+                let range = |(start, end): (FoundOffset, FoundOffset)| {
+                    start.offset.map_or(0, |start| start.0)..end.offset.map_or(0, |end| end.0)
+                };
                 let found = cluster.bounds_of(partitions).await.into_iter();
                 found
                     .map(|(one, bounds)| (one, bounds.map(range).map_err(|error| error.to_string())))
                     .collect()
             }
             Store::Directory(directory) => {
-                let bounds = |one| {
-                    anyhow::Ok((directory.offset_at(one, EARLIEST)?, directory.offset_at(one, LATEST)?))
+                let offset = |one, point| match directory.position_at(one, point) {
+                    Ok(offset) => Ok(offset.unwrap_or_default().0),
+                    Err(error) => Err(in_one_line(&error)),
                 };
-                let of = |one| bounds(one).map(range).map_err(|error| in_one_line(&error));
+                let of = |one| Ok(offset(one, EARLIEST)?..offset(one, LATEST)?);
                 partitions.iter().map(|one| (one.clone(), of(one))).collect()
             }
         }

@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use indicatif::ProgressBar;
 pub(super) use positions::Positions;
-use stream::Log;
+use stream::{Log, Stream};
 use tokio::runtime::Handle;
 
 use crate::verify::against::fields::{Field, Mismatch};
@@ -91,22 +91,25 @@ impl Run<'_> {
 
     fn plain(&mut self) -> Result<(), Stop> {
         let mut starts = self.logs.each_ref().map(|log| log.offsets.start);
-        if let Some((side, offset)) = start::find(&self.logs, self.pair.overlap)? {
+        let mut streams = [self.logs[0].read()?, self.logs[1].read()?];
+        if let Some((side, offset)) = start::find(&self.logs, &mut streams, self.pair.overlap)? {
             let older = starts[side]..offset;
             // A log that begins at offset 0 but has no record there has lost it, as to compaction.
             let other = &self.logs[1 - side];
-            if other.offsets.start == 0 && other.read()?.peek()?.is_some_and(|first| first.offset.0 > 0) {
+            if other.offsets.start == 0 && streams[1 - side].peek()?.is_some_and(|first| first.offset.0 > 0) {
                 return Err(Stop::only_in(side, older));
             }
             self.only_older_in(side, older)?;
             starts[side] = offset;
+            streams[side] = self.logs[side].read_from(offset)?;
         }
-        let end = self.walk(starts)?;
+        let end = self.walk(streams, starts[0])?;
         self.conclude(end)
     }
 
     fn compacted(&mut self) -> Result<(), Stop> {
-        let end = self.walk(self.logs.each_ref().map(|log| log.offsets.start))?;
+        let streams = [self.logs[0].read()?, self.logs[1].read()?];
+        let end = self.walk(streams, self.logs[0].offsets.start)?;
         // A key may get the same value again, so another timestamp may belong to another record.
         let has_other_timestamps = self.outcome.other_timestamps.is_some();
         let is_settled = match end {
@@ -142,12 +145,12 @@ impl Run<'_> {
         found.newer.map_or(Ok(()), |(side, offsets)| self.only_newer_in(side, offsets))
     }
 
-    /// Compares the records from `starts` on. Other timestamps do not end that, since many clients do not keep them.
-    fn walk(&mut self, starts: [i64; 2]) -> Result<End, Stop> {
-        let mut first = self.logs[0].read_from(starts[0])?;
-        let mut second = self.logs[1].read_from(starts[1])?;
+    /// Compares the records of `streams`, of which the first begins at `start`. Other timestamps do not end that, since many
+    /// clients do not keep them.
+    fn walk(&mut self, streams: [Stream; 2], start: i64) -> Result<End, Stop> {
+        let [mut first, mut second] = streams;
         let mut equal = 0;
-        let mut position = starts[0];
+        let mut position = start;
         let mut drawn = self.logs[0].offsets.start;
         let end = loop {
             let (one, other) = match (first.peek()?, second.peek()?) {
@@ -175,7 +178,7 @@ impl Run<'_> {
         };
         self.bar.inc(self.pair.ranges[0].end.abs_diff(drawn));
         self.outcome.records = Some(equal);
-        self.outcome.common = starts[0]..position;
+        self.outcome.common = start..position;
         (self.outcome.batches, self.outcome.bytes) = first.batches_read();
         Ok(end)
     }

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::stream::Log;
+use super::stream::{Log, Stream};
 use crate::verify::against::fields::{Field, fingerprint};
 use crate::verify::against::partition::Stop;
 
@@ -29,8 +29,13 @@ struct Search {
 }
 
 /// The side that has older records, and its offset of the other's first record.
-pub(super) fn find(logs: &[Log; 2], is_overlap: bool) -> Result<Option<(usize, i64)>, Stop> {
-    let (mut one, mut other) = (logs[0].read()?, logs[1].read()?);
+/// The `streams` are at the starts of `logs`, and stay there.
+pub(super) fn find(
+    logs: &[Log; 2],
+    streams: &mut [Stream; 2],
+    is_overlap: bool,
+) -> Result<Option<(usize, i64)>, Stop> {
+    let [one, other] = streams;
     let (Some(one), Some(other)) = (one.peek()?, other.peek()?) else { return Ok(None) };
     let begin_alike = matches!(Field::first_differing([&one, &other]), None | Some(Field::Timestamp));
     if begin_alike && logs.iter().all(|log| log.offsets.start == 0) {

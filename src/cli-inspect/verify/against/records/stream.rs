@@ -90,8 +90,7 @@ impl Log {
 
     /// The same partition from the end of this one to where it ends now.
     pub(super) fn newer(&self) -> Result<Self, Stop> {
-        let ranges = self.runtime.block_on(self.of.ranges(std::slice::from_ref(&self.partition.partition)));
-        let end = ranges.into_values().flatten().next().map_or(0, |range| range.end);
+        let end = self.runtime.block_on(self.of.current_end(&self.partition.partition));
         let mut newer = Self { offsets: self.offsets.end..end, ..self.clone() };
         newer.offsets.end = newer.open_transaction()?.unwrap_or(end);
         Ok(newer)
@@ -261,9 +260,10 @@ impl Feed {
                 }
                 let batch = checked.batch.as_ref();
                 let mut records = batch.records(&limits, &mut scratch).map_err(damaged)?;
-                while let Some(record) = records.next().transpose().map_err(damaged)? {
-                    if (self.position..end).contains(&record.offset.0)
-                        && self.push(header, &record).is_break()
+                // Moving a record out of its result would take a fifth of the time.
+                while let Some(record) = &records.next() {
+                    let record = record.as_ref().map_err(|error| Unread::Damaged(error.to_string()))?;
+                    if (self.position..end).contains(&record.offset.0) && self.push(header, record).is_break()
                     {
                         return Ok(());
                     }
