@@ -200,7 +200,8 @@ impl<T: Entry, const N: usize> Entries<T, N> {
                     Tail::DataAfterZeros { position }
                 });
             }
-            position += filled as u64;
+            // An active index has 10 MiB, and is nearly all one hole.
+            position = self.file.skip_hole(position + filled as u64);
         }
         Ok(match self.len - from.min(self.len) {
             0 => Tail::None,

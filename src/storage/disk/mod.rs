@@ -26,6 +26,7 @@ mod owner;
 mod privacy;
 mod private_dirs;
 mod read_only;
+mod reads;
 mod region;
 mod rewrite;
 mod stats;
@@ -35,8 +36,7 @@ mod whole_file;
 
 use std::fmt;
 use std::fs;
-use std::io;
-use std::io::{IoSlice, IoSliceMut};
+use std::io::{self, IoSlice};
 use std::num::NonZero;
 use std::ops::Range;
 use std::os::fd::AsRawFd as _;
@@ -72,10 +72,11 @@ pub use owner::{copy_acl, copy_permissions, is_shared_mode};
 pub use privacy::denied_classes;
 pub use private_dirs::{OthersAccess, close_to_others, create_log_dir, make_dir_private};
 pub use read_only::{are_writes_forbidden, forbid_writes};
+use reads::read_page_cache;
 pub use region::Region;
 pub(crate) use rewrite::Rewriter;
 use rustix::fs::{Advice, AtFlags, FileType, OFlags, StatxFlags, fadvise, statx};
-use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use rustix::io::Errno;
 pub use stats::{DiskStats, FileKind, KindStats};
 pub use sync_set::{SyncSet, for_each_overlapped, try_for_each_overlapped};
 pub use whole_file::{
@@ -262,6 +263,10 @@ pub trait ReadFile: Send + Sync + fmt::Debug {
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.read_at(buffer, position)
     }
+    /// The first position from `position` on that is not known to be in a hole, which has only zeros. It may be past the end.
+    fn skip_hole(&self, position: u64) -> u64 {
+        position
+    }
     /// Whether a read has given zeros in place of an object that is missing or changed, as it does for a salvage.
     fn lacks_object(&self) -> bool {
         false
@@ -318,15 +323,6 @@ pub type Permissions = fs::Metadata;
 
 /// An open file that stays open while responses are sent from it.
 pub type SharedFile = Arc<fs::File>;
-
-/// Reads as far as the bytes are in the page cache. Returns `None` if the kernel or file system cannot tell; a plain
-/// read then reports any real error.
-fn read_page_cache(file: &fs::File, buffer: &mut [u8], position: u64) -> Option<usize> {
-    match preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
-        Err(Errno::AGAIN) => Some(0),
-        read => read.ok(),
-    }
-}
 
 /// The host's file system.
 #[derive(Debug)]
@@ -532,6 +528,10 @@ impl ReadFile for RealFile {
         };
         self.stats.of(self.kind).bytes_read.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
+    }
+
+    fn skip_hole(&self, position: u64) -> u64 {
+        reads::skip_hole(&self.file, position)
     }
 }
 
