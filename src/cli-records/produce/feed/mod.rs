@@ -301,6 +301,10 @@ impl<'a> Feed<'a> {
             }
             searched = input.source.bytes().0.len();
             self.sender.keep_up()?;
+            if input.source.is_pipe {
+                // It may never pause.
+                self.sender.output().flush_all()?;
+            }
             self.commit_if_due()?;
         }
         if input.source.size.is_none() { self.end_joined_record(input) } else { Ok(()) }

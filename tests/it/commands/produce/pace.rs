@@ -35,6 +35,21 @@ fn ctrl_c_ends_the_wait_for_a_rate_and_reports_how_many_lines_were_written() {
 }
 
 #[test]
+fn a_rare_key_is_sent_although_its_pipe_never_pauses() {
+    let dir = LogDir::new();
+    dir.klamm(&["topics", "create", "t", "-p", "2"], b"").succeeded();
+    let (read, mut write) = std::io::pipe().unwrap();
+    // The other lines are dropped, so that the log stays small.
+    let arguments = ["produce", "t", "-K", ":", "--grep", "rare", "--report"];
+    let producer = Process::start(dir.command(&arguments).stdin(read));
+    write.write_all(b"a:rare\n").unwrap();
+    let lines = "b:frequent\n".repeat(5_000);
+    // It ends with the producer.
+    std::thread::spawn(move || while write.write_all(lines.as_bytes()).is_ok() {});
+    assert_eq!(producer.line(), "t\t0\t0");
+}
+
+#[test]
 fn on_a_terminal_it_reports_that_it_waits() {
     let dir = LogDir::new();
     let OpenptyResult { master, slave } = openpty(None, None).unwrap();
