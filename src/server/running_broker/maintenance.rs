@@ -12,8 +12,8 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_replication::Partition;
 use klamm_storage::last_command::{LastCommand, LogSummary};
 use klamm_storage::{Checkpoint, Log, StorageError};
+use klamm_types::Boxed;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Boxed, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
@@ -188,34 +188,32 @@ pub(super) fn last_command(broker: &Broker) -> Option<LastCommand> {
         return None;
     }
     let producer_ids = broker.transactions.services.producer_ids.unassigned(core);
-    let logs = summaries(core, producer_ids.start);
-    let has_deleted_files = directories.iter().any(|it| !it.context().deletions.is_empty());
-    let mut idle_until_ms = 0;
-    // A start warns of defaults that are unknown.
-    if let Some(logs) = &logs
-        && !has_deleted_files
-        && !core.config().lacks_defaults()
-    {
-        idle_until_ms = logs.values().map(|log| log.due_ms).fold(core.clock.now_ms() + IDLE_MS_MAX, i64::min);
-    }
     let broker_epoch = core.controller.broker_epoch();
-    Some(LastCommand { broker_epoch, producer_ids, idle_until_ms, logs: logs.unwrap_or_default() })
-}
-
-/// `None` if any log is in doubt.
-fn summaries(core: &Core, next_producer_id: i64) -> Option<BTreeMap<TopicPartition, LogSummary>> {
+    let mut last = LastCommand { broker_epoch, producer_ids, idle_until_ms: 0, logs: BTreeMap::new() };
     if core.partitions.needs_full_start() {
-        return None;
+        return Some(last);
+    }
+    last.logs = core.partitions.closed_summaries().into_iter().collect();
+    // The next start opens the logs without a summary, which removes their deleted files.
+    if directories.iter().any(|it| !it.context().deletions.is_empty()) {
+        return Some(last);
     }
     let now_ms = core.clock.now_ms();
-    let mut logs = core.partitions.closed_summaries();
+    // A start warns of defaults that are unknown.
+    let mut may_be_idle = !core.config().lacks_defaults();
     for partition in core.partitions.all() {
         let settings = partition.config();
-        let summary =
-            partition.with_log(-1, |log| Ok(LogSummary::of(log, &settings, next_producer_id, now_ms)?));
-        logs.push((partition.id().clone(), summary.ok()?));
+        match partition
+            .with_log(-1, |log| Ok(LogSummary::of(log, &settings, last.producer_ids.start, now_ms)?))
+        {
+            Ok(summary) => _ = last.logs.insert(partition.id().clone(), summary),
+            Err(_) => may_be_idle = false,
+        }
     }
-    Some(logs.into_iter().collect())
+    if may_be_idle {
+        last.idle_until_ms = last.logs.values().map(|log| log.due_ms).fold(now_ms + IDLE_MS_MAX, i64::min);
+    }
+    Some(last)
 }
 
 /// Waits until the logs reflect all acknowledged requests; `None` if the broker begins to stop.

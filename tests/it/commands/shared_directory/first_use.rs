@@ -159,7 +159,7 @@ fn a_broker_that_runs_for_long_opens_each_log_when_it_is_due() {
     let dir = Dir::new();
     let compacted = "--config cleanup.policy=compact --config segment.ms=1";
     let topics = [
-        ("aging", "--config retention.ms=1d".to_owned()),
+        ("aging", "--config retention.ms=1d --config file.delete.delay.ms=3000000000".to_owned()),
         ("lagging", format!("{compacted} --config min.compaction.lag.ms=1d")),
         (
             "overdue",
@@ -194,6 +194,14 @@ fn a_broker_that_runs_for_long_opens_each_log_when_it_is_due() {
         runtime.block_on(node.shutdown()).unwrap();
     });
     assert!(!is_later_opened);
+    let has_deleted_files = || {
+        entries(&dir.path.join("aging-0"))
+            .iter()
+            .any(|(path, _)| path.extension() == Some("deleted".as_ref()))
+    };
+    assert!(has_deleted_files());
+    dir.output_of("produce t", "x\n");
+    assert!(!has_deleted_files());
 }
 
 #[test]
