@@ -13,6 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::libc;
 
+static HAS_THRESHOLDS: AtomicBool = AtomicBool::new(false);
+
 /// Makes glibc return large allocations to the system when they are freed. By default its mmap threshold adapts: after
 /// one request of 30 MB, the memory of every later one of that size stays resident.
 pub fn return_large_allocations() {
@@ -22,6 +24,7 @@ pub fn return_large_allocations() {
 /// Like [`return_large_allocations`], for those of so many MiB or more.
 #[cfg_attr(not(target_env = "gnu"), allow(unused_variables))]
 pub fn return_allocations_from(mebibytes: u8) {
+    HAS_THRESHOLDS.store(true, Ordering::Relaxed);
     #[cfg(target_env = "gnu")]
     {
         // SAFETY: `mallopt` takes two integers and only tunes the allocator, which does its own locking. A failure is
@@ -30,6 +33,20 @@ pub fn return_allocations_from(mebibytes: u8) {
             libc::mallopt(libc::M_MMAP_THRESHOLD, libc::c_int::from(mebibytes) << 20);
             libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
         }
+    }
+}
+
+/// For a process whose threads are about to make many small allocations. glibc grows the heap of a thread by one system call for
+/// each page, unless it has begun with room.
+pub fn begin_heaps_with_room() {
+    // Any setting stops the thresholds from adapting.
+    if !HAS_THRESHOLDS.load(Ordering::Relaxed) {
+        return_large_allocations();
+    }
+    #[cfg(target_env = "gnu")]
+    // SAFETY: as in `return_allocations_from`.
+    unsafe {
+        libc::mallopt(libc::M_TOP_PAD, 8 << 20);
     }
 }
 

@@ -4,9 +4,14 @@ use anyhow::Context as _;
 use klamm_cli_base::embedded::{Embedded, Purpose, StartOptions, Unavailable};
 use klamm_cli_base::output::{hint, warn_directly};
 use klamm_cli_base::preview::is_preview;
+use klamm_cli_base::process::begin_heaps_with_room;
 use klamm_directory::writing::{check_path, reject_zookeeper_mode};
 use klamm_node::embedded::{self, EmbeddedBroker, EmbeddedError, Outcome, release_directories_on_suspension};
+use klamm_storage::checkpoint::RECOVERY_POINT_FILE;
 use klamm_types::Boxed;
+
+/// The lines of about a hundred logs. With fewer, larger heaps would only cost huge pages.
+const MANY_LOGS_CHECKPOINT_BYTES: u64 = 1 << 10;
 
 /// The function that [`klamm_cli_base::embedded::install`] is given.
 pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embedded>> {
@@ -20,6 +25,10 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
             klamm_observe::prefix_messages("the real command would log: ");
         } else if !dir.exists() {
             hint(format_args!("creating the log directory {}", dir.display()));
+        }
+        if dir.join(RECOVERY_POINT_FILE).metadata().is_ok_and(|it| it.len() > MANY_LOGS_CHECKPOINT_BYTES) {
+            // The broker holds the metadata of every partition.
+            begin_heaps_with_room();
         }
         let (broker, address) = if listen {
             let (broker, address) = EmbeddedBroker::listening(&dir, timeout).await?;
