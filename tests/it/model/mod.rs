@@ -2,6 +2,7 @@
 //! compared with a model. `docs/internals/testing.md` has the variables, and how to add a command.
 
 mod check;
+mod closed_logs;
 mod copies;
 mod damage;
 mod disasters;

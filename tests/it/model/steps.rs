@@ -124,6 +124,8 @@ pub enum Step {
     },
     /// Changes the metadata so often that a command deletes the start of its log.
     FillMetadata,
+    /// Runs a command that uses none of the topics, with and without opening their logs.
+    CompareWithFullStart,
     PutBack,
     Repair,
     /// Renames the directory. Another one may take its name.
@@ -301,6 +303,11 @@ const KINDS: &[Kind] = &[
         steps: rename,
     },
     Kind { name: "copy", weight: |plan| when(plan.is_idle() && plan.steps > 0, 1), steps: copy },
+    Kind {
+        name: "bystander",
+        weight: |plan| when(plan.is_idle() && plan.produced > 0, 3),
+        steps: || Just(Step::CompareWithFullStart).boxed(),
+    },
 ];
 
 fn topic() -> impl Strategy<Value = Name> {

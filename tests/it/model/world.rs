@@ -104,6 +104,7 @@ impl World {
                 self.damage(topic, *partition, *harm, *location)
             }
             Step::FillMetadata => self.fill_metadata(),
+            Step::CompareWithFullStart => self.compare_with_full_start(),
             Step::PutBack => self.put_back(),
             Step::Repair => self.repair(),
             Step::Move { has_successor } => self.rename(*has_successor),
