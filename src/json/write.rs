@@ -29,7 +29,13 @@ pub fn write_bytes(text: &[u8], out: &mut Vec<u8>) {
             None => rest = &rest[word.len()..],
         }
     }
-    rest.iter().for_each(|byte| write_byte(*byte, out));
+    if rest.iter().all(|byte| !matches!(byte, ..b' ' | b'"' | b'\\')) {
+        out.extend_from_slice(rest);
+    } else {
+        for byte in rest {
+            write_byte(*byte, out);
+        }
+    }
     out.push(b'"');
 }
 

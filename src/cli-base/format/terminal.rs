@@ -68,13 +68,19 @@ pub fn is_printable_ascii(bytes: &[u8]) -> bool {
     bytes.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
 }
 
+/// Whether it has the first byte of a character that [`acts`]. Most scripts have none.
+fn may_act(bytes: &[u8]) -> bool {
+    bytes.iter().fold(false, |may, byte| may | matches!(byte, ..b' ' | 0x7f | 0xc2 | 0xd8 | 0xe2))
+}
+
 fn escape(
     bytes: &[u8],
     is_escaped: fn(char) -> bool,
     write_control: fn(char, &mut Vec<u8>),
 ) -> Cow<'_, [u8]> {
     let is_escaped = |character| !matches!(character, ' '..='~') && is_escaped(character);
-    if is_printable_ascii(bytes) || str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_escaped)) {
+    let is_harmless = |text: &str| !may_act(bytes) || !text.contains(is_escaped);
+    if is_printable_ascii(bytes) || str::from_utf8(bytes).is_ok_and(is_harmless) {
         return Cow::Borrowed(bytes);
     }
     let mut out = Vec::with_capacity(bytes.len() + 16);
@@ -119,6 +125,13 @@ mod tests {
         ];
         for (bytes, expected) in cases {
             assert_eq!(escape_text(bytes), expected.as_bytes(), "{expected}");
+        }
+    }
+
+    #[test]
+    fn every_character_that_acts_is_noticed_by_its_bytes() {
+        for character in (char::MIN..=char::MAX).filter(|character| acts(*character)) {
+            assert!(may_act(character.to_string().as_bytes()), "{character:?}");
         }
     }
 
