@@ -2,6 +2,7 @@
 
 pub mod args;
 pub mod buckets;
+mod changes;
 mod client_settings;
 pub mod configs;
 pub mod csv;

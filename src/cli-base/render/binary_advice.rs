@@ -1,13 +1,14 @@
 //! Tells a person once how to decode values that are shown as bytes. Their format is never guessed.
 
 use crate::format::RecordView;
+use crate::format::terminal::is_printable_ascii;
 use crate::output::{Output, note_directly};
 use crate::schemas::Side;
 
 const FOR_PLAIN: &str = "values are binary; '--schema FILE' decodes Protobuf and Avro, '--schema long' Kafka's numbers, '-f %v{hex}' shows the bytes";
 const FOR_IDS: &str = "values are binary, and seem to have a schema ID; '--schemas URL' decodes them, '-f %v{hex}' shows the bytes";
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BinaryAdvice {
     /// It is not wanted, or has been given.
     Off,
@@ -39,5 +40,5 @@ impl BinaryAdvice {
 /// A program's colors begin with an escape character.
 fn is_text(bytes: &[u8]) -> bool {
     let is_foreign = |c: char| c.is_control() && !c.is_whitespace() && c != '\x1b';
-    str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_foreign))
+    is_printable_ascii(bytes) || str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_foreign))
 }

@@ -31,6 +31,7 @@ pub use table::CsvTable;
 pub use view::{LongValues, View, has_colors};
 pub use words::field_expression;
 
+use crate::changes::Changes;
 use crate::format::highlight::Highlighter;
 use crate::format::output::FormatError;
 use crate::format::terminal::{escape_from, escape_text};
@@ -48,6 +49,9 @@ pub struct Renderer {
     pub lines: Option<LineFormat>,
     layout: Layout,
     highlighter: Highlighter,
+    changes: Changes,
+    /// Whether a record fails where its formatting would add to the counts of [`Skipped`].
+    leaves_counts: bool,
 }
 
 #[derive(Clone)]
@@ -90,7 +94,15 @@ impl Renderer {
     }
 
     fn of(layout: Layout, selection: Selection) -> Self {
-        Self { selection, shows_groups: false, lines: None, layout, highlighter: Highlighter::default() }
+        Self {
+            selection,
+            shows_groups: false,
+            lines: None,
+            layout,
+            highlighter: Highlighter::default(),
+            changes: Changes::default(),
+            leaves_counts: false,
+        }
     }
 
     /// Prints each result of `program` on a line.
@@ -100,7 +112,7 @@ impl Renderer {
     }
 
     pub fn of_table(table: CsvTable, is_for_terminal: bool, selection: Selection) -> Self {
-        Self::of(Layout::Csv { table, is_for_terminal }, selection)
+        Self { changes: table.changes.clone(), ..Self::of(Layout::Csv { table, is_for_terminal }, selection) }
     }
 
     /// From now on, selected records are only counted: in groups, if there is a `counter`.
@@ -133,11 +145,37 @@ impl Renderer {
         queries
     }
 
-    /// For a clone whose output may never be printed: a record fails where it would otherwise be reported at once.
-    pub fn speculate(&mut self) {
-        if let Layout::Format(RecordFormat::Format(format)) = &mut self.layout {
-            format.is_speculative = true;
+    /// For a thread that renders ahead, and whose output may never be printed. It fails for each record that would be reported
+    /// at once, or that would change the output for later ones. What it has appended by then is not valid.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        let mut copy = Self { changes: Changes::of_copy(), ..self.clone() };
+        copy.selection.conditions.skipped = Skipped::default();
+        copy.take_counts();
+        match &mut copy.layout {
+            Layout::Format(RecordFormat::Format(format)) => format.is_speculative = true,
+            Layout::Csv { table, .. } => table.changes = copy.changes.clone(),
+            _ => {}
         }
+        copy
+    }
+
+    /// For a copy whose records may be formatted again. It also fails for those that a later warning would count.
+    pub fn leave_counts(&mut self) {
+        self.leaves_counts = true;
+    }
+
+    /// What a [copy](Self::copy) has rendered is valid until this grows.
+    #[inline]
+    pub fn version(&self) -> u64 {
+        self.changes.count()
+    }
+
+    /// Takes the valid output of a copy if that has to wait for [`Self::release_output`]. Returns whether it has.
+    #[inline]
+    pub fn keep_output(&self, text: &[u8]) -> io::Result<bool> {
+        let Layout::Csv { table, .. } = &self.layout else { return Ok(false) };
+        table.keep(text)
     }
 
     /// For [`Self::add_totals`] of the renderer that this is a clone of.
@@ -236,15 +274,23 @@ impl Renderer {
         matches!(self.layout, Layout::Nothing) && !self.selection.tests_content()
     }
 
-    /// Whether a record's output depends on nothing but the record.
-    pub fn is_stateless(&self) -> bool {
+    /// Whether few records change the output for later ones, so that a [copy](Self::copy) can render the others.
+    pub fn can_be_copied(&self) -> bool {
         match &self.layout {
             Layout::Format(RecordFormat::Format(format)) => !format.counts_records(),
-            Layout::Value(_) | Layout::Format(RecordFormat::Json { .. }) => true,
-            Layout::Program { view, .. } => view.is_none(),
-            Layout::Counter(_) | Layout::Nothing => true,
-            Layout::View(_) | Layout::Csv { .. } => false,
+            Layout::Csv { table, .. } => !table.is_aligned(),
+            _ => true,
         }
+    }
+
+    /// Whether it has columns, which a record can add or widen.
+    pub fn has_columns(&self) -> bool {
+        matches!(self.layout, Layout::View(_) | Layout::Program { view: Some(_), .. } | Layout::Csv { .. })
+    }
+
+    /// Whether it formats any record by itself, and without an error or a warning.
+    pub fn takes_any_record(&self) -> bool {
+        matches!(self.layout, Layout::Value(_) | Layout::Format(RecordFormat::Json { .. }))
     }
 
     /// Appends the record to `out` if it is selected, and returns whether it was. Otherwise like [`Self::format`].
@@ -291,7 +337,7 @@ impl Renderer {
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
         match self.write_fitting(record, iteration, out) {
-            Err(FormatError::Query(QueryError::Misfit)) => {
+            Err(FormatError::Query(QueryError::Misfit)) if !self.leaves_counts => {
                 let place = || conditions::place(record.topic, record.partition, record.offset);
                 self.selection.conditions.skipped.add_misfit(&record.origin, place);
                 Ok(())
@@ -316,14 +362,17 @@ impl Renderer {
             }
             Layout::Format(format) => format.write(record, iteration, out)?,
             Layout::View(view) => {
-                view.write(record, self.lines.as_ref().or(record.origin.lines), &self.highlighter, out);
+                let lines = self.lines.as_ref().or(record.origin.lines);
+                view.changing(&self.changes, |view| view.write(record, lines, &self.highlighter, out));
             }
             // As for `--where`, a tombstone is no input.
             Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}
             Layout::Program { program, is_for_terminal, view, .. } => {
                 let evaluated = program.each(&record.input(), |result| {
                     if let Some(view) = view {
-                        view.write_result(record, result, &self.highlighter, out);
+                        view.changing(&self.changes, |view| {
+                            view.write_result(record, result, &self.highlighter, out)
+                        });
                     } else if *is_for_terminal {
                         self.highlighter.write_value(result.bytes(), out);
                     } else {
@@ -336,6 +385,9 @@ impl Renderer {
             Layout::Csv { table, .. } => misorder = table.write(&record.input(), out)?,
             Layout::Counter(counter) => counter.count(&record.input())?,
             Layout::Nothing => {}
+        }
+        if self.changes.take_refusal() || (self.leaves_counts && misorder.is_some()) {
+            return Err(FormatError::Record(String::new()));
         }
         if let Some(misorder) = misorder {
             let flag = if matches!(self.layout, Layout::Csv { .. }) { "--columns" } else { "--jq" };

@@ -7,6 +7,8 @@ use klamm_observe::printable;
 use crate::csv::cell_between;
 use crate::output::columns_of;
 
+/// An empty line would be no row.
+const EMPTY_ROW: &[u8] = b"\"\"\n";
 /// After so many rows, the widths are taken as known.
 const HELD_ROWS_MAX: usize = 10_000;
 /// A longer cell does not widen its column.
@@ -43,6 +45,10 @@ impl Rows {
         Self { style, columns: Vec::new(), held: None }
     }
 
+    pub(super) fn is_aligned(&self) -> bool {
+        self.style.is_aligned
+    }
+
     /// Lets aligned rows wait for [`Self::release`].
     pub(super) fn hold(&mut self) {
         self.held = self.style.is_aligned.then(Vec::new);
@@ -63,13 +69,37 @@ impl Rows {
             return self.align(margin, cells, out);
         }
         out.extend_from_slice(margin.as_bytes());
+        self.write_csv(cells, out);
+    }
+
+    pub(super) fn write_csv(&self, cells: &[Cell<'_>], out: &mut Vec<u8>) {
         let start = out.len();
         for (index, cell) in cells.iter().enumerate() {
             out.extend((index > 0).then_some(self.style.separator as u8));
             out.extend_from_slice(self.csv_cell(cell).as_bytes());
         }
-        // An empty line would be no row.
-        out.extend_from_slice(if out.len() == start { b"\"\"\n" } else { b"\n" });
+        out.extend_from_slice(if out.len() == start { EMPTY_ROW } else { b"\n" });
+    }
+
+    /// Appends `rows` of [`Self::write_csv`], each with `added` more cells, which are empty.
+    pub(super) fn write_widened(&self, rows: &[u8], added: usize, out: &mut Vec<u8>) {
+        if added == 0 {
+            return out.extend_from_slice(rows);
+        }
+        let mut is_quoted = false;
+        let mut start = 0;
+        for at in memchr::memchr2_iter(b'"', b'\n', rows) {
+            if rows[at] == b'"' {
+                is_quoted = !is_quoted;
+            } else if !is_quoted {
+                if rows[start..=at] != *EMPTY_ROW {
+                    out.extend_from_slice(&rows[start..at]);
+                }
+                out.resize(out.len() + added, self.style.separator as u8);
+                out.push(b'\n');
+                start = at + 1;
+            }
+        }
     }
 
     fn number<'c>(&self, number: &'c str) -> Cow<'c, str> {

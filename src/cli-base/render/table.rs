@@ -3,14 +3,17 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 
 use klamm_json::scan;
 use klamm_query::{DEPTH_MAX, Input, LineFormat, Misorder, Printed, Query, QueryError};
+use parking_lot::Mutex;
 
 use super::CONTEXT_MARGIN;
 use super::rows::{Cell, Rows, TableStyle};
 use super::spool::Spool;
 use super::words::field_expression;
+use crate::changes::Changes;
 use crate::exit::usage;
 use crate::format::output::FormatError;
 use crate::output::{Output, error_directly};
@@ -33,8 +36,10 @@ pub struct CsvTable {
     rows: Rows,
     /// What precedes the next row.
     pub(super) margin: &'static str,
-    /// The records that wait for the fields of later ones; `None` if the columns are final.
-    waiting: Option<Spool>,
+    /// The rows that wait for the fields of later records, with the columns that were known by then; `None` if the columns are
+    /// final. Aligned rows wait as JSON. Only the original adds any, so a copy's rows must be given to [`Self::keep`].
+    waiting: Option<Arc<Mutex<Spool>>>,
+    pub(super) changes: Changes,
     lines: Option<LineFormat>,
     columns: Vec<Column>,
     /// The index of the column of each field.
@@ -64,6 +69,7 @@ impl CsvTable {
             rows: Rows::new(style),
             margin: "",
             waiting: None,
+            changes: Changes::default(),
             lines: lines.cloned(),
             columns: Vec::new(),
             by_name: HashMap::new(),
@@ -110,6 +116,10 @@ impl CsvTable {
         }
     }
 
+    pub(super) fn is_aligned(&self) -> bool {
+        self.rows.is_aligned()
+    }
+
     /// Lets rows wait for [`Self::release`], so that later records can add and widen columns.
     pub(super) fn hold(&mut self) {
         self.rows.hold();
@@ -124,19 +134,44 @@ impl CsvTable {
         mut print: impl FnMut(&mut Vec<u8>) -> io::Result<()>,
     ) -> io::Result<()> {
         let mut out = Vec::new();
-        match self.waiting.take() {
+        let waiting = self.waiting.take_if(|_| self.changes.admit());
+        match waiting.map(|waiting| std::mem::take(&mut *waiting.lock())) {
             Some(_) if self.has_rows && self.columns.is_empty() => {
                 error_directly("the values have no fields to name the columns");
             }
-            Some(waiting) => waiting.drain(|margin, value| {
-                let cells = self.cells_of_fields(&fields_of(value).map_err(io::Error::other)?);
-                self.write_row(margin, &cells, &mut out);
+            Some(waiting) => waiting.drain(|columns, margin, text| {
+                self.write_waiting(columns, margin, text, &mut out)?;
                 if out.len() >= CHUNK_BYTES { print(&mut out) } else { Ok(()) }
             })?,
             None => {}
         }
         self.rows.release(&mut out);
         print(&mut out)
+    }
+
+    fn write_waiting(
+        &mut self,
+        columns: usize,
+        margin: &str,
+        text: &[u8],
+        out: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        if self.is_aligned() {
+            let cells = self.cells_of_fields(&fields_of(text).map_err(io::Error::other)?);
+            self.write_row(margin, &cells, out);
+        } else {
+            self.write_header(margin, out);
+            out.extend_from_slice(margin.as_bytes());
+            // A row without cells looks like one with an empty cell.
+            self.rows.write_widened(text, self.columns.len().saturating_sub(columns.max(1)), out);
+        }
+        Ok(())
+    }
+
+    /// Lets `text` wait if the columns are not final, and returns whether it does.
+    pub(super) fn keep(&self, text: &[u8]) -> io::Result<bool> {
+        let Some(waiting) = &self.waiting else { return Ok(false) };
+        waiting.lock().push(self.columns.len(), self.margin, text).map(|()| true)
     }
 
     /// Appends the record's row, after the header if it is the first, unless it has to wait. A tombstone has no row, unless every
@@ -162,9 +197,8 @@ impl CsvTable {
         if self.waiting.is_some() || self.columns.is_empty() {
             self.add_columns(&fields);
         }
-        if let Some(waiting) = &mut self.waiting {
-            self.has_rows = true;
-            return waiting.push(self.margin, json).map(|()| None).map_err(|error| {
+        if self.waiting.is_some() {
+            return self.write_for_later(json, &fields, out).map(|()| None).map_err(|error| {
                 FormatError::Encoding(format!(
                     "cannot keep the rows in {} until all columns are known: {error}; set TMPDIR, or give '--columns'",
                     std::env::temp_dir().display()
@@ -180,11 +214,31 @@ impl CsvTable {
         Ok(misorder)
     }
 
+    /// Only a copy leaves the row in `out`.
+    fn write_for_later(&mut self, json: &[u8], fields: &Fields<'_>, out: &mut Vec<u8>) -> io::Result<()> {
+        self.changes.raise(&mut self.has_rows);
+        if self.is_aligned() {
+            return self.keep(json).map(drop);
+        }
+        let start = out.len();
+        let cells = self.cells_of_fields(fields);
+        self.rows.write_csv(&cells, out);
+        if self.changes.is_of_copy() {
+            return Ok(());
+        }
+        let kept = self.keep(&out[start..]);
+        out.truncate(start);
+        kept.map(drop)
+    }
+
     fn add_columns(&mut self, fields: &Fields<'_>) {
         let columns_max = if self.columns.is_empty() { usize::MAX } else { COLUMNS_MAX };
         for (index, (name, _)) in fields.iter().enumerate() {
             let is_in_order = self.columns.get(index).is_some_and(|it| it.name == *name);
-            if !is_in_order && self.columns.len() < columns_max && !self.by_name.contains_key(name.as_bytes())
+            if !is_in_order
+                && self.columns.len() < columns_max
+                && !self.by_name.contains_key(name.as_bytes())
+                && self.changes.admit()
             {
                 self.add_column(name, None);
             }
@@ -192,8 +246,8 @@ impl CsvTable {
     }
 
     fn write_row(&mut self, margin: &str, cells: &[Cell<'_>], out: &mut Vec<u8>) {
-        self.write_header(if margin.is_empty() { "" } else { CONTEXT_MARGIN }, out);
-        self.has_rows = true;
+        self.write_header(margin, out);
+        self.changes.raise(&mut self.has_rows);
         self.rows.write(margin, cells, out);
     }
 
@@ -204,12 +258,13 @@ impl CsvTable {
                 self.columns.get(index).is_some_and(|it| it.name == *name && it.query.is_none());
             match if is_in_order { Some(&index) } else { self.by_name.get(name.as_bytes()) } {
                 Some(&column) => {
-                    self.columns[column].was_found = true;
+                    self.changes.raise(&mut self.columns[column].was_found);
                     cells[column] = cell_of_json(json);
                 }
                 None if self.is_chosen || self.left_out.len() > NAMED_FIELDS_MAX => {}
                 None if self.left_out.iter().any(|known| known == name) => {}
-                None => self.left_out.push(name.to_string()),
+                None if self.changes.admit() => self.left_out.push(name.to_string()),
+                None => {}
             }
         }
         cells
@@ -227,7 +282,9 @@ impl CsvTable {
             let mut count = 0;
             let evaluated = query.each(input, |result| {
                 count += 1;
-                column.was_found |= !matches!(result, Printed::Json(b"null"));
+                if !matches!(result, Printed::Json(b"null")) {
+                    self.changes.raise(&mut column.was_found);
+                }
                 let text = String::from_utf8_lossy(result.bytes()).into_owned().into();
                 *place = match result {
                     Printed::Json(b"null") => Cell::Empty,
@@ -250,13 +307,14 @@ impl CsvTable {
         self.rows.release(out);
     }
 
+    /// `margin` is that of the first row.
     fn write_header(&mut self, margin: &str, out: &mut Vec<u8>) {
-        if self.columns.is_empty() || std::mem::replace(&mut self.has_header, true) {
+        if self.columns.is_empty() || !self.changes.raise(&mut self.has_header) {
             return;
         }
         let headings: Vec<_> =
             self.columns.iter().map(|column| Cell::Heading(column.name.as_str().into())).collect();
-        self.rows.write(margin, &headings, out);
+        self.rows.write(if margin.is_empty() { "" } else { CONTEXT_MARGIN }, &headings, out);
     }
 
     /// Reports the fields without a column that have appeared since the last call.

@@ -1,9 +1,9 @@
 //! Finds the schemas of a record's key and value, and decodes them to JSON. A file stands for all records of its side. Otherwise a
 //! record names a registered schema, which is fetched once per topic.
 
-use std::cell::Cell;
-use std::collections::HashMap;
-use std::rc::Rc;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use klamm_record::RecordRef;
 use klamm_schemas::Parsed;
@@ -21,10 +21,12 @@ use super::queries::Queries;
 use super::side::{Side, may_have_schema};
 use super::type_names::TypeNames;
 use super::undecodable::{Cause, Undecodable};
+use crate::changes::Changes;
 use crate::exit::in_one_line;
 use crate::output::{error_directly, warn_directly};
 
 /// Decodes records to JSON. A key or value without a file and without a schema id is left unchanged.
+#[derive(Clone)]
 pub struct Decoder {
     files: SchemaFiles,
     /// For each side that has a file.
@@ -32,20 +34,19 @@ pub struct Decoder {
     has_warned_of_key: bool,
     registry: Option<Registry>,
     /// Why the registry was given up, until a record has needed it.
-    lacking_schemas: Option<SchemasElsewhere>,
+    lacking_schemas: Option<String>,
     runtime: Handle,
     payloads: PayloadDecoder,
     /// Whether a group or a cursor passes the records that are skipped for good.
     pub stores_positions: bool,
     /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
-    known: HashMap<String, TopicSchemas>,
-    has_found_schema: bool,
+    known: BTreeMap<String, TopicSchemas>,
     /// Whether a record of the topic has been decoded by an ID, or else whether it has a subject, once that has been asked.
-    uses_ids: HashMap<String, bool>,
+    uses_ids: BTreeMap<String, bool>,
 }
 
 /// `None` for an id that the registry does not have, and that is taken for plain bytes.
-type TopicSchemas = HashMap<(Side, SchemaId), Option<Rc<Known>>>;
+type TopicSchemas = HashMap<(Side, SchemaId), Option<Arc<Known>>>;
 
 /// Marks the errors of the registry, as opposed to those of a record.
 #[derive(Debug, thiserror::Error)]
@@ -89,9 +90,8 @@ impl Decoder {
             runtime,
             payloads: options.payload_decoder(has_conditions),
             stores_positions: false,
-            known: HashMap::new(),
-            has_found_schema: false,
-            uses_ids: HashMap::new(),
+            known: BTreeMap::new(),
+            uses_ids: BTreeMap::new(),
         }
     }
 
@@ -123,9 +123,13 @@ impl Decoder {
         self.registry.as_ref().is_some_and(Registry::may_have_schemas)
     }
 
-    /// Whether it has no file, and no record has had a registered schema yet.
-    pub fn is_idle(&self) -> bool {
-        self.files.is_empty() && !self.has_found_schema
+    /// Whether it has a file, or has looked up an ID.
+    pub(super) fn has_schemas(&self) -> bool {
+        !self.files.is_empty() || !self.known.is_empty()
+    }
+
+    pub(super) fn share_changes(&mut self, changes: &Changes) {
+        self.payloads.changes = changes.clone();
     }
 
     /// Whether [`Self::decode`] can change this record.
@@ -161,7 +165,11 @@ impl Decoder {
                 }
             };
             let Some((by, part)) = found else {
-                if let Some(why) = self.lacking_schemas.take_if(|_| side.probably_has_id_in(record)) {
+                if self.lacking_schemas.is_some()
+                    && side.probably_has_id_in(record)
+                    && self.payloads.changes.admit()
+                    && let Some(why) = self.lacking_schemas.take()
+                {
                     error_directly(format_args!("records with a schema ID are not decoded: {why}"));
                 }
                 continue;
@@ -199,7 +207,7 @@ impl Decoder {
     /// Leaves a key that does not fit as it is, and warns once. The cause is left out, since it may quote the key.
     fn keep_key(&mut self, topic: &str, record: &RecordRef<'_>, decoded: &mut Decoded) {
         decoded.has_misfit_key = true;
-        if std::mem::replace(&mut self.has_warned_of_key, true) {
+        if !self.payloads.changes.raise(&mut self.has_warned_of_key) {
             return;
         }
         let schema = match &self.by_file[Side::Key as usize] {
@@ -250,7 +258,7 @@ impl Decoder {
             }
             outcome => outcome.map_err(Misfit)?,
         };
-        if side == Side::Value && self.uses_ids.get(topic) != Some(&true) {
+        if side == Side::Value && self.uses_ids.get(topic) != Some(&true) && self.payloads.changes.admit() {
             self.uses_ids.insert(topic.to_owned(), true);
         }
         Ok(Some((DecodedBy::Id(id), part)))
@@ -259,11 +267,17 @@ impl Decoder {
     /// Whether nobody has asked for a directory's schemas, and nothing suggests that the topic has one. Any data can begin like an ID.
     fn may_be_other_data(&mut self, topic: &str, side: Side) -> bool {
         let Some(registry) = self.registry.as_ref().filter(|it| it.is_unrequested()) else { return false };
-        let has_subject = |side: Side| self.runtime.block_on(registry.has_subject(&side.subject(topic)));
-        match side {
-            Side::Key => !has_subject(side),
-            Side::Value => !*self.uses_ids.entry(topic.to_owned()).or_insert_with(|| has_subject(side)),
+        if let (Side::Value, Some(uses_ids)) = (side, self.uses_ids.get(topic)) {
+            return !uses_ids;
         }
+        if !self.payloads.changes.admit() {
+            return false;
+        }
+        let has_subject = self.runtime.block_on(registry.has_subject(&side.subject(topic)));
+        if side == Side::Value {
+            self.uses_ids.insert(topic.to_owned(), has_subject);
+        }
+        !has_subject
     }
 
     /// With a wrong registry, a group would skip all records and commit that.
@@ -282,7 +296,7 @@ impl Decoder {
         side: Side,
         id: SchemaId,
         may_be_plain: bool,
-    ) -> anyhow::Result<Option<Rc<Known>>> {
+    ) -> anyhow::Result<Option<Arc<Known>>> {
         let Some(registry) = &self.registry else { return Ok(None) };
         let known = self.known.get(topic).and_then(|known| known.get(&(side, id)));
         if let Some(known) =
@@ -290,10 +304,13 @@ impl Decoder {
         {
             return Ok(known.clone());
         }
+        if !self.payloads.changes.admit() {
+            return Ok(None);
+        }
         let has_schemas = match registry.catch_up() {
             Ok(has_schemas) => has_schemas,
             Err(error) => {
-                self.lacking_schemas = Some(error.downcast()?);
+                self.lacking_schemas = Some(error.downcast::<SchemasElsewhere>()?.to_string());
                 false
             }
         };
@@ -303,11 +320,11 @@ impl Decoder {
         }
         let subject = side.subject(topic);
         let schema = match self.runtime.block_on(registry.of_record(id, &subject)) {
-            Ok(response) => Some(Rc::new(Known {
+            Ok(response) => Some(Arc::new(Known {
                 parsed: self.runtime.block_on(registry.parsed(&response))?,
                 name: format!("schema {id} of {subject}"),
                 is_legacy: response["legacy"] == true,
-                has_warned: Cell::new(false),
+                has_warned: AtomicBool::new(false),
                 type_names: TypeNames::default(),
             })),
             Err(error) if is_unknown_id(&error) && (may_be_plain || self.may_be_other_data(topic, side)) => {
@@ -315,7 +332,6 @@ impl Decoder {
             }
             Err(error) => return Err(error),
         };
-        self.has_found_schema |= schema.is_some();
         self.known.entry(topic.to_owned()).or_default().insert((side, id), schema.clone());
         Ok(schema)
     }

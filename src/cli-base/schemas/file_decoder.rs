@@ -1,6 +1,6 @@
 //! Decodes the keys or the values of records by the user's file, and says once what is doubtful about them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 use klamm_record::RecordRef;
 use klamm_schemas::prefix::{self, Claim, Position};
@@ -11,9 +11,11 @@ use super::payload::{Part, PayloadDecoder};
 use super::prefixes::Prefixes;
 use super::side::Side;
 use super::undecodable::{Cause, Undecodable};
+use crate::changes::Changes;
 use crate::exit::{BadFile, Usage, in_one_line};
 use crate::output::{note_directly, warn_directly};
 
+#[derive(Clone)]
 pub(super) struct FileDecoder {
     file: SchemaFile,
     side: Side,
@@ -22,7 +24,7 @@ pub(super) struct FileDecoder {
     /// The prefixes whose choice of a message has been reported.
     reported: HashSet<Claim>,
     /// By topic.
-    prefixes: HashMap<String, Prefixes>,
+    prefixes: BTreeMap<String, Prefixes>,
 }
 
 impl FileDecoder {
@@ -33,7 +35,7 @@ impl FileDecoder {
             has_warned_of_lack: false,
             has_warned_of_defaults: false,
             reported: HashSet::new(),
-            prefixes: HashMap::new(),
+            prefixes: BTreeMap::new(),
         }
     }
 
@@ -68,11 +70,12 @@ impl FileDecoder {
         record: &RecordRef<'_>,
         bytes: &[u8],
     ) -> Result<Part, Undecodable> {
-        let (file, side) = (&self.file, self.side);
+        let (file, side, changes) = (&self.file, self.side, &decoder.changes);
         let header = self.claim_in_header(record);
         let prefixes = match self.prefixes.get_mut(topic) {
             Some(known) => known,
-            None => self.prefixes.entry(topic.to_owned()).or_default(),
+            None if changes.admit() => self.prefixes.entry(topic.to_owned()).or_default(),
+            None => return Err(Undecodable::refused()),
         };
         let hints = Hints { header, last_choice: prefixes.last_choice };
         let read = match (Attempt { decoder, file, side, hints }).decode(bytes) {
@@ -80,10 +83,12 @@ impl FileDecoder {
             Err(error) => return Err(undecodable(&error, side, prefixes)),
         };
         let place = || place_of(topic, record);
-        prefixes.check(&read.claim, file, side, place).map_err(|why| misfit(&why, side))?;
-        prefixes.last_choice = read.choice;
-        self.report_choice(&read, place);
-        self.warn_of_differences(&read, place);
+        prefixes.check(&read.claim, file, side, place, changes).map_err(|why| misfit(&why, side))?;
+        if prefixes.last_choice != read.choice && changes.admit() {
+            prefixes.last_choice = read.choice;
+        }
+        self.report_choice(&read, place, changes);
+        self.warn_of_differences(&read, place, changes);
         Ok(read.part)
     }
 
@@ -99,8 +104,11 @@ impl FileDecoder {
             .map_or(Claim::Nothing, |(indexes, _)| Claim::Position(Position::Indexes(indexes)))
     }
 
-    fn report_choice(&mut self, read: &FromFile, place: impl Fn() -> String) {
-        if !matches!(self.file.content, Content::Messages(_)) || self.reported.contains(&read.claim) {
+    fn report_choice(&mut self, read: &FromFile, place: impl Fn() -> String, changes: &Changes) {
+        if !matches!(self.file.content, Content::Messages(_))
+            || self.reported.contains(&read.claim)
+            || !changes.admit()
+        {
             return;
         }
         let is_first = self.reported.is_empty();
@@ -130,10 +138,11 @@ impl FileDecoder {
         &mut self,
         FromFile { part, first_lacking, .. }: &FromFile,
         place: impl Fn() -> String,
+        changes: &Changes,
     ) {
         let name = part.type_name.as_deref().unwrap_or_default();
         if let Some(field) = first_lacking
-            && !std::mem::replace(&mut self.has_warned_of_defaults, true)
+            && changes.raise(&mut self.has_warned_of_defaults)
         {
             warn_directly(format_args!(
                 "{} ends before the field {field} of {name}; such records get the defaults of the fields that they lack, which \
@@ -155,8 +164,9 @@ impl FileDecoder {
         } else {
             return;
         };
-        self.has_warned_of_lack = true;
-        warn_directly(self.file.worded(format!("{} has {lack}", place())));
+        if changes.raise(&mut self.has_warned_of_lack) {
+            warn_directly(self.file.worded(format!("{} has {lack}", place())));
+        }
     }
 }
 

@@ -32,6 +32,7 @@ pub struct Formats {
 }
 
 /// What one file says about one name or pattern.
+#[derive(Clone)]
 struct Rule {
     topics: TopicSelector,
     /// By [`Setting`].
@@ -136,6 +137,17 @@ impl Formats {
         mistakes
     }
 
+    /// For another thread. Threads that share a regular expression contend for its cache.
+    pub(super) fn copy(&self) -> Self {
+        let mut rules = self.rules.clone();
+        for rule in &mut rules {
+            if let Some(Ok(lines)) = rule.lines.get_mut() {
+                *lines = Arc::new(LineFormat::clone(lines));
+            }
+        }
+        Self { rules }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
@@ -150,7 +162,7 @@ impl Formats {
     }
 
     /// What a query needs to know of each record of `topic`. `None` if that takes a decoder.
-    pub fn without_decoder(&self, topic: &str) -> Option<Decoded> {
+    pub(super) fn without_decoder(&self, topic: &str) -> Option<Decoded> {
         let format = self.of(topic);
         if format.schemas != [None, None] {
             return None;

@@ -1,7 +1,7 @@
 //! Decodes one key or value whose schema is known.
 
-use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, anyhow, ensure};
 use klamm_schemas::avro::decode::{Form, Options};
@@ -11,15 +11,17 @@ use klamm_schemas::{Parsed, Unreadable, VALUE_DEPTH_MAX, avro, prefix, protobuf}
 use super::queries::Queries;
 use super::side::Side;
 use super::type_names::TypeNames;
+use crate::changes::Changes;
 use crate::output::warn_directly;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct PayloadDecoder {
     pub(super) union_branches: bool,
     pub(super) legacy_encoding: bool,
     /// Whether records will be tested with `--where`.
     pub(super) has_conditions: bool,
     pub(super) queries: Queries,
+    pub(super) changes: Changes,
 }
 
 /// A registered schema, as one topic's keys or values use it.
@@ -29,7 +31,7 @@ pub(super) struct Known {
     pub(super) name: String,
     /// Whether the registry says that an earlier version of klamm may have stored it.
     pub(super) is_legacy: bool,
-    pub(super) has_warned: Cell<bool>,
+    pub(super) has_warned: AtomicBool,
     pub(super) type_names: TypeNames,
 }
 
@@ -100,10 +102,11 @@ impl PayloadDecoder {
             Err(error) => return Err(error),
         };
         if schema.is_legacy
-            && !schema.has_warned.get()
+            && !schema.has_warned.load(Ordering::Relaxed)
             && read(!is_requested).is_ok_and(|it| it.json != part.json)
+            && self.changes.admit()
         {
-            schema.has_warned.set(true);
+            schema.has_warned.store(true, Ordering::Relaxed);
             let remedy = if is_requested {
                 "omit --legacy-encoding for the offsets that were written in the current encoding"
             } else {
@@ -179,7 +182,11 @@ impl PayloadDecoder {
         let (Parsed::Protobuf(document), None) = (&schema.parsed, payload.indexes) else { return None };
         let message = document.message(&[0])?;
         let part = self.exact_message(message, payload).ok()?;
-        if document.message(&[1]).is_some() && !schema.has_warned.replace(true) {
+        if document.message(&[1]).is_some()
+            && !schema.has_warned.load(Ordering::Relaxed)
+            && self.changes.admit()
+        {
+            schema.has_warned.store(true, Ordering::Relaxed);
             warn_directly(format_args!(
                 "records of {} do not say which message they are, and are read as the first one, {}; '{} FILE {} NAME' \
                  chooses another",

@@ -8,10 +8,11 @@ use klamm_schemas::prefix::{Claim, Position, SchemaId};
 use super::files::{Content, MessageType, SchemaFile};
 use super::from_file::Choice;
 use super::side::Side;
+use crate::changes::Changes;
 use crate::output::{error_directly, warn_directly};
 
 /// Those of one topic's keys or values.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Prefixes {
     /// `None` until a record has been decoded as Protobuf.
     pub(super) last_choice: Option<Choice>,
@@ -30,14 +31,20 @@ impl Prefixes {
         file: &SchemaFile,
         side: Side,
         place: impl Fn() -> String,
+        changes: &Changes,
     ) -> Result<(), String> {
         match (claim, &file.content) {
             (Claim::Position(position), Content::Message(chosen)) => {
-                return self.check_position(position, chosen, place);
+                return self.check_position(position, chosen, place, changes);
             }
             (Claim::AvroId(id), _) => {
-                let first = *self.first_id.get_or_insert(*id);
-                if *id != first && !std::mem::replace(&mut self.has_second_id, true) {
+                if self.first_id.is_none() && changes.admit() {
+                    self.first_id = Some(*id);
+                }
+                if let Some(first) = self.first_id
+                    && *id != first
+                    && changes.raise(&mut self.has_second_id)
+                {
                     warn_directly(file.worded(format!(
                         "{} has the schema ID {id}, and earlier records have {first}; '{}' reads both as {}, which is \
                          right only if they have the same fields in the same order; '--schemas URL' uses each record's own schema",
@@ -57,6 +64,7 @@ impl Prefixes {
         position: &Position,
         chosen: &MessageType,
         place: impl Fn() -> String,
+        changes: &Changes,
     ) -> Result<(), String> {
         let (fitting, remedy) = match position {
             Position::Indexes(_) => (&mut self.indexes, "'--schemas URL' uses each record's own type"),
@@ -71,6 +79,9 @@ impl Prefixes {
             (Position::Rank(_), None) => return Ok(()),
         };
         let name = &chosen.name;
+        if fitting.as_ref() != Some(&own) && !changes.admit() {
+            return Ok(());
+        }
         let Some(earlier) = fitting else {
             if *position != own {
                 warn_directly(format_args!(

@@ -16,8 +16,10 @@ use super::formats::{Formats, TopicFormat};
 use super::queries::Queries;
 use super::side::Side;
 use super::undecodable::{Cause, Undecodable};
+use crate::changes::Changes;
 use crate::exit::{in_one_line, usage};
 
+#[derive(Clone)]
 pub struct TopicDecoders {
     /// For the topics without a format.
     plain: Decoder,
@@ -27,6 +29,8 @@ pub struct TopicDecoders {
     options: DecoderOptions,
     /// Otherwise no value is decoded, and so none can cause an error.
     needs_values: bool,
+    /// Those of all decoders.
+    changes: Changes,
 }
 
 /// What decodes the keys and values that are printed whole. Queries and filters see all that is decoded.
@@ -40,6 +44,7 @@ pub enum PrintedBy {
 }
 
 /// What all decoders of a command have in common.
+#[derive(Clone)]
 pub struct DecoderOptions {
     pub flags: DecodingArgs,
     /// Those of the flags.
@@ -54,7 +59,7 @@ pub struct DecoderOptions {
     pub runtime: Handle,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct KnownTopics {
     all: HashMap<String, TopicFormat>,
     /// Most records have the topic of the one before.
@@ -77,8 +82,9 @@ impl DecoderOptions {
         }
     }
 
-    fn decoder(&self, files: SchemaFiles) -> anyhow::Result<Decoder> {
+    fn decoder(&self, files: SchemaFiles, changes: &Changes) -> anyhow::Result<Decoder> {
         let mut decoder = Decoder::new(files, self.runtime.clone(), &self.flags, self.has_conditions);
+        decoder.share_changes(changes);
         decoder.prepare_for(self.queries.clone())?;
         Ok(decoder)
     }
@@ -87,14 +93,44 @@ impl DecoderOptions {
 impl TopicDecoders {
     /// Fails with a usage error if the queries do not fit the files of the flags.
     pub fn new(options: DecoderOptions) -> anyhow::Result<Self> {
+        let changes = Changes::default();
         Ok(Self {
-            plain: options.decoder(options.files.clone())?,
+            plain: options.decoder(options.files.clone(), &changes)?,
             formats: Arc::default(),
             by_format: HashMap::new(),
             topics: RefCell::default(),
             needs_values: options.needs_values(),
             options,
+            changes,
         })
+    }
+
+    /// For a thread that decodes ahead. It fails for each record that would change it, print a message or send a request.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        let mut copy =
+            Self { formats: Arc::new(self.formats.copy()), changes: Changes::of_copy(), ..self.clone() };
+        for decoder in copy.by_format.values_mut().chain([&mut copy.plain]) {
+            decoder.share_changes(&copy.changes);
+        }
+        copy
+    }
+
+    /// What a [copy](Self::copy) has decoded is valid until this grows.
+    #[inline]
+    pub fn version(&self) -> u64 {
+        self.changes.count()
+    }
+
+    /// Whether it has a file, or has looked up an ID. Until then, a copy decodes nothing.
+    pub fn has_schemas(&self) -> bool {
+        self.by_format.values().chain([&self.plain]).any(Decoder::has_schemas)
+    }
+
+    /// What the records of `topic` are decoded to, unless the [plain decoder](Self::plain) applies to them. `None` if the topic's
+    /// format has a schema.
+    pub fn without_schema(&self, topic: &str) -> Option<Decoded> {
+        self.formats.without_decoder(topic)
     }
 
     /// `formats` must have nothing for a side that a flag decides.
@@ -115,10 +151,6 @@ impl TopicDecoders {
     /// The decoder of the topics without a format.
     pub fn plain(&self) -> &Decoder {
         &self.plain
-    }
-
-    pub fn formats(&self) -> &Arc<Formats> {
-        &self.formats
     }
 
     #[inline]
@@ -193,11 +225,15 @@ impl TopicDecoders {
             Entry::Occupied(known) => return Ok(known.into_mut()),
             Entry::Vacant(vacant) => vacant,
         };
+        if !self.changes.admit() {
+            return Err(Undecodable::refused().into());
+        }
         let file = |side| match self.options.files.of(side) {
             Some(of_flag) => Ok(Some(of_flag.clone())),
             None => self.formats.load(format, side, self.options.flags.message(side)),
         };
-        let mut decoder = self.options.decoder(SchemaFiles::new(file(Side::Key)?, file(Side::Value)?))?;
+        let files = SchemaFiles::new(file(Side::Key)?, file(Side::Value)?);
+        let mut decoder = self.options.decoder(files, &self.changes)?;
         decoder.stores_positions = self.plain.stores_positions;
         // Like `--parse`, such a format says that the values are text.
         let is_text = format.lines.is_some();
@@ -223,6 +259,12 @@ impl TopicDecoders {
 
     /// Like [`Self::decode`], whatever the command needs.
     pub fn decode_whole(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
+        let decoded = self.decode_by_format(topic, record);
+        if self.changes.take_refusal() { Err(Undecodable::refused()) } else { decoded }
+    }
+
+    #[inline]
+    fn decode_by_format(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
         let mut format = self.format_of(topic);
         if self.options.prefers_ids {
             for side in Side::BOTH {

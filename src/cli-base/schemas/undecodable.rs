@@ -20,3 +20,10 @@ pub enum Cause {
     /// The user has to choose a message, or to mend the file of the one that the record names.
     Usage,
 }
+
+impl Undecodable {
+    /// The error of a [copy](crate::changes), which nobody is shown.
+    pub(super) fn refused() -> Self {
+        Self { why: String::new(), cause: Cause::Record }
+    }
+}

@@ -1,11 +1,9 @@
 //! Decodes keys and values to JSON: by their schemas, by their topic's format, or as the records of an internal topic.
 
-use std::sync::Arc;
-
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::internal_topics::InternalTopic;
-use klamm_cli_base::render::LogRecord;
-use klamm_cli_base::schemas::{Decoded, Formats, Side, SoughtKey, TopicDecoders, Undecodable};
+use klamm_cli_base::render::{LogRecord, Selection};
+use klamm_cli_base::schemas::{Decoded, Side, SoughtKey, TopicDecoders, Undecodable};
 use klamm_client::TopicPattern;
 use klamm_record::RecordRef;
 
@@ -52,8 +50,35 @@ impl Decoder {
         self.schemas.as_mut().map_or(Ok(None), |schemas| schemas.sought_key(topic, text))
     }
 
-    pub(super) fn formats(&self) -> Option<&Arc<Formats>> {
-        self.schemas.as_ref().map(TopicDecoders::formats)
+    /// Those of internal topics keep their warnings for the whole process.
+    pub(super) fn can_be_copied(&self) -> bool {
+        !self.decodes_internal
+    }
+
+    /// See [`TopicDecoders::copy`].
+    pub(super) fn copy(&self) -> Self {
+        Self { schemas: self.schemas.as_ref().map(TopicDecoders::copy), ..*self }
+    }
+
+    #[inline]
+    pub(super) fn version(&self) -> u64 {
+        self.schemas.as_ref().map_or(0, TopicDecoders::version)
+    }
+
+    /// See [`TopicDecoders::has_schemas`].
+    pub(super) fn has_schemas(&self) -> bool {
+        self.schemas.as_ref().is_some_and(TopicDecoders::has_schemas)
+    }
+
+    /// What those records of `topic` are decoded to that [need no schema](Self::may_need_schema). `None` if all need one.
+    pub(super) fn without_schema(&self, topic: &str) -> Option<Decoded> {
+        self.schemas.as_ref()?.without_schema(topic)
+    }
+
+    /// Whatever the format of its topic is.
+    #[inline]
+    pub(super) fn may_need_schema(&self, LogRecord { batch, record, .. }: LogRecord<'_>) -> bool {
+        batch.is_control() || self.schemas.as_ref().is_some_and(|schemas| schemas.plain().applies_to(record))
     }
 
     /// Whether a file decodes all keys or all values of `topic`.
@@ -70,11 +95,6 @@ impl Decoder {
     pub(super) fn needs_ids(&self) -> bool {
         !self.decodes_internal
             && self.schemas.as_ref().is_none_or(|schemas| schemas.plain().files().is_empty())
-    }
-
-    /// Whether it [needs IDs](Self::needs_ids), and has found none yet.
-    pub(super) fn is_idle(&self) -> bool {
-        !self.decodes_internal && self.schemas.as_ref().is_none_or(|schemas| schemas.plain().is_idle())
     }
 
     /// Whether [`Self::decode`] can say anything about this record.
@@ -114,4 +134,33 @@ impl Decoder {
         }
         Ok(decoded)
     }
+}
+
+/// Whether a filter rejects the record before its value is decoded, which then can cause no error.
+#[inline(always)]
+pub(super) fn is_rejected_early(
+    decoder: &mut Option<Decoder>,
+    selection: &Selection,
+    record: LogRecord<'_>,
+) -> bool {
+    let Some(decoder) = decoder else { return false };
+    if !selection.tests_content() || !decoder.applies_to(record) {
+        return false;
+    }
+    if selection.rejects_metadata(record) {
+        return true;
+    }
+    if !selection.searches(Side::Key) {
+        return false;
+    }
+    // If the key cannot be decoded, the decoding of the whole record reports that.
+    let only_key =
+        decoder.decode(LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record });
+    only_key.is_ok_and(|decoded| selection.rejects_key(record, &decoded))
+}
+
+/// Whether a record must be decoded to tell if it is selected.
+#[inline]
+pub(super) fn tests_decoded(selection: &Selection) -> bool {
+    !selection.conditions.is_empty() || Side::BOTH.into_iter().any(|side| selection.searches(side))
 }

@@ -171,7 +171,7 @@ impl Follower<'_, '_> {
             .fold(wake_at, Duration::min);
         match self.reader.ready(consumer, wake_at) {
             Some(next) => Ok(next),
-            None if !self.pipeline.is_empty() => self.print_oldest_job().map(|()| Next::Time),
+            None if !self.pipeline.is_empty() => self.pipeline.print_oldest(self.reader).map(|()| Next::Time),
             None => self.reader.wait(consumer, wake_at, Discovery::changed(self.options.discovery.as_ref())),
         }
     }
@@ -306,16 +306,8 @@ impl Follower<'_, '_> {
 
     fn print_jobs_while(&mut self, condition: fn(&Pipeline) -> bool) -> anyhow::Result<()> {
         while condition(&self.pipeline) && !self.reader.is_done() {
-            self.print_oldest_job()?;
+            self.pipeline.print_oldest(self.reader)?;
         }
-        Ok(())
-    }
-
-    fn print_oldest_job(&mut self) -> anyhow::Result<()> {
-        if let Some(rest) = self.pipeline.write_oldest(self.reader.sink, self.reader.output)? {
-            self.reader.print(&rest)?;
-        }
-        self.reader.reset_idle();
         Ok(())
     }
 

@@ -1,10 +1,7 @@
 //! Prepares a sink for the formats of the topics that it reads.
 
-use std::sync::Arc;
+use klamm_cli_base::schemas::Side;
 
-use klamm_cli_base::schemas::{Formats, Side};
-
-use super::decoding::Decoder;
 use super::sink::Sink;
 
 impl Sink {
@@ -32,9 +29,5 @@ impl Sink {
     pub(crate) fn has_file_for(&self, topic: &str) -> bool {
         let Some(decoder) = &self.decoder else { return false };
         Side::BOTH.into_iter().any(|side| decoder.has_file(topic, side))
-    }
-
-    pub(super) fn formats(&self) -> Arc<Formats> {
-        self.decoder.as_ref().and_then(Decoder::formats).cloned().unwrap_or_default()
     }
 }

@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 
+use super::gaps;
 use super::held::{Held, Order, PartitionId, id_of};
 use super::pipeline::{Outcome, PIPE_BYTES, Pipeline};
 use super::progress::Direction;
 use super::reader::{Next, Reader};
 use super::rendered::{Lines, Rendered};
 use super::source::Span;
+use super::worker::Purpose;
 
 /// Beyond this much memory for held records, partitions are paused.
 pub(super) const HELD_BYTES: usize = 16 << 20;
@@ -28,7 +30,7 @@ const READ_BYTES_MIN: usize = 16 << 10;
 
 struct Merge {
     waiting: Waiting,
-    /// It renders the output that waits, and is otherwise empty.
+    /// It renders the output that waits, or that of an only partition.
     pipeline: Pipeline,
     partitions: BTreeMap<PartitionId, Partition>,
     /// The unfinished partitions, by the time up to which they have been read.
@@ -87,7 +89,7 @@ fn print(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<BTreeMap<Par
             for event in reader.stop(&mut consumer) {
                 merge.handle(&event, reader)?;
             }
-            merge.finish_jobs(reader, |pipeline| !pipeline.is_empty())?;
+            merge.finish_all_jobs(reader)?;
             consumer = merge.start(reader)?;
             continue;
         }
@@ -101,7 +103,7 @@ fn print(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<BTreeMap<Par
             }
         }
     }
-    merge.finish_jobs(reader, |pipeline| !pipeline.is_empty())?;
+    merge.finish_all_jobs(reader)?;
     merge.waiting.print_while(reader, |_, _| true)?;
     Ok(merge.partitions)
 }
@@ -132,11 +134,9 @@ impl Waiting {
                 held.oldest().is_some_and(|rank| is_due((rank.time_ms, &rank.partition_id), held.bytes()))
             }),
             Self::Output(_) if reader.is_done() => Ok(()),
-            Self::Output(rendered) => {
-                Ok(reader.sink.print_rendered(rendered, reader.output, |rendered| {
-                    rendered.oldest().is_some_and(|oldest| is_due(oldest, rendered.bytes()))
-                })?)
-            }
+            Self::Output(rendered) => reader.sink.print_rendered(rendered, reader.output, |rendered| {
+                rendered.oldest().is_some_and(|oldest| is_due(oldest, rendered.bytes()))
+            }),
         }
     }
 }
@@ -153,15 +153,15 @@ impl Merge {
         let partitions: BTreeMap<_, _> =
             spans.iter().filter(|span| span.start < span.latest).map(partition).collect();
         let unfinished = partitions.keys().map(|partition_id| (i64::MIN, partition_id.clone())).collect();
-        let waiting = if reader.sink.is_stateless() {
+        let (waiting, purpose) = if partitions.len() > 1 && reader.sink.can_render_ahead() {
             reader.output.grow_pipe(PIPE_BYTES);
-            Waiting::Output(Rendered::new(partitions.keys().cloned()))
+            (Waiting::Output(Rendered::new(partitions.keys().cloned())), Purpose::Merge)
         } else {
-            Waiting::Records(Box::new(Held::new(Order::Merged, usize::MAX)))
+            (Waiting::Records(Box::new(Held::new(Order::Merged, usize::MAX))), Purpose::Print)
         };
         Self {
             waiting,
-            pipeline: Pipeline::for_merge(),
+            pipeline: Pipeline::new(purpose),
             partitions,
             unfinished,
             restart_bytes: HELD_BYTES,
@@ -187,11 +187,23 @@ impl Merge {
     }
 
     fn handle(&mut self, event: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        // A message follows the records that arrived before it, and is left out if `-c` ends with one of them.
+        let may_report = !matches!(event, ConsumerEvent::Data(fetched) if gaps::first_in(fetched).is_none());
+        if may_report {
+            self.finish_all_jobs(reader)?;
+            if reader.sink.is_done() {
+                return Ok(());
+            }
+        }
         match event {
-            ConsumerEvent::Data(fetched) => self.take(fetched, reader)?,
+            ConsumerEvent::Data(fetched) => {
+                self.take(fetched, reader)?;
+                if may_report {
+                    self.finish_all_jobs(reader)?;
+                }
+            }
             ConsumerEvent::PositionReset { partition, to, .. } => self.advance(&id_of(partition), *to),
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
-                self.finish_jobs(reader, |pipeline| !pipeline.is_empty())?;
                 let partition_id = id_of(partition);
                 if let Some(partition) = self.partitions.get_mut(&partition_id) {
                     partition.has_failed = matches!(event, ConsumerEvent::Failed(..));
@@ -215,11 +227,18 @@ impl Merge {
             return self.finish_jobs(reader, Pipeline::is_full);
         };
         if self.partitions.len() == 1 {
-            return reader.print(fetched);
+            if !self.pipeline.submit(fetched, reader.sink) {
+                return reader.print(fetched);
+            }
+            return self.finish_jobs(reader, Pipeline::is_full);
         }
         let reached_ms = reader.hold(fetched, held)?.reached_ms;
         self.note_time(partition_id, reached_ms);
         Ok(())
+    }
+
+    fn finish_all_jobs(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        self.finish_jobs(reader, |pipeline| !pipeline.is_empty())
     }
 
     fn finish_jobs(&mut self, reader: &mut Reader<'_>, is_due: fn(&Pipeline) -> bool) -> anyhow::Result<()> {
@@ -230,6 +249,9 @@ impl Merge {
     }
 
     fn finish_job(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        if matches!(self.waiting, Waiting::Records(_)) {
+            return self.pipeline.print_oldest(reader);
+        }
         let Some(Outcome { job, lines, rest_from }) = self.pipeline.take_oldest(reader.sink) else {
             return Ok(());
         };
@@ -253,8 +275,8 @@ impl Merge {
         let Waiting::Output(rendered) = &mut self.waiting else { return };
         let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
         let reached_ms = rendered.add(&partition_id, lines);
-        for buffer in rendered.spent.drain(..) {
-            self.pipeline.recycle(buffer);
+        for lines in rendered.spent.drain(..) {
+            self.pipeline.recycle(lines);
         }
         self.note_time(partition_id, reached_ms);
     }

@@ -8,11 +8,12 @@
 //!
 //! | Module | Prints |
 //! |---|---|
-//! | [`follow`] | Records as they arrive; large fetches are rendered on the threads of `pipeline` |
+//! | [`follow`] | Records as they arrive |
 //! | [`merge`] | Existing records in order of time |
 //! | [`backward`] | The last records that are selected |
 //! | [`reverse`] | Existing records, the newest first |
 //!
+//! Large fetches are rendered on the threads of `pipeline`, or only selected there (`verdicts`).
 //! A read that has an end finishes with [`overtaking`].
 //!
 //! Records that are printed in another order than they arrive wait in [`held`], or their output in `rendered`.
@@ -50,6 +51,8 @@ mod stored_search;
 pub(crate) mod times;
 pub(crate) mod tombstones;
 pub(crate) mod topics;
+mod verdicts;
+mod worker;
 pub(crate) mod writer;
 
 use std::io;

@@ -1,58 +1,73 @@
-//! Decompresses, filters and formats batches on all cores, and writes the result in order.
+//! Decompresses, decodes, filters and formats batches on all cores, and writes the result in order.
 //!
-//! The threads handle only records that need nothing else. At any error, and where `-c` ends the output, the rest of
-//! the data goes back to the [`Sink`], so that output and messages are exactly what it would have produced alone.
-//! The exception is a malformed record in a batch with a valid checksum: if it cannot match `--grep`, it is not parsed.
+//! The [threads](super::worker) handle only records that need nothing else. At any other one, where `-c` ends the output, and if
+//! the [`Sink`] has changed since a job was given out, the rest of the job goes back to the sink. So output and messages are exactly
+//! what it would have produced alone. The exception is a malformed record in a batch with a valid checksum: if it cannot match
+//! `--grep`, it is not parsed.
 
 use std::collections::VecDeque;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::num::NonZero;
-use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
 
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{LogRecord, Renderer, Totals};
-use klamm_cli_base::schemas::{Formats, may_have_schema};
-use klamm_client::{Fetched, ReadState};
-use klamm_record::{BatchError, batches};
+use klamm_client::Fetched;
+use klamm_record::batches;
 use parking_lot::Mutex;
 
+use super::reader::Reader;
 use super::rendered::Lines;
 use super::sink::Sink;
+use super::worker::{Chunk, Purpose, SpareLines, Worker};
 
 /// More threads do not help, since one thread reads and one writes.
 const THREADS_MAX: usize = 8;
+/// That of the main thread, which decodes the same nested values.
+const STACK_BYTES: usize = 8 << 20;
 /// Less data is printed sooner than it is passed to a thread and back.
 const FETCHED_BYTES_MIN: usize = 32 << 10;
+/// A merge has the reads of other partitions ready, and with many partitions all its reads are small.
+const MERGED_BYTES_MIN: usize = 8 << 10;
 /// Fetched data is divided between threads at the first batch boundary after this.
 const JOB_BYTES: usize = 192 << 10;
-const CHUNK_BYTES: usize = 256 << 10;
 /// A larger pipe is no faster.
 pub(super) const PIPE_BYTES: i32 = 256 << 10;
 /// These limits bound memory, whatever the compression ratio and however slowly stdout is read.
 const JOBS_PER_THREAD: usize = 3;
+/// For the small jobs of a merge, which would otherwise cost a wake-up each.
+const SMALL_JOBS_PER_THREAD: usize = 16;
 const PENDING_BYTES_MAX: usize = 16 << 20;
 const CHUNKS_PER_JOB: usize = 6;
-const SPARE_BUFFERS_MAX: usize = 64;
-const RECORD_BYTES_MAX: usize = 1 << 20;
+const SPARE_LINES_MAX: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Pipeline {
+    purpose: Purpose,
     /// Started with the first large fetch.
     threads: Option<Threads>,
+    /// The newest one.
+    snapshot: Option<Arc<Snapshot>>,
     /// Jobs in the order of their output.
-    pending: VecDeque<(Fetched, Receiver<Chunk>)>,
+    pending: VecDeque<Pending>,
     pending_bytes: usize,
     has_grown_pipe: bool,
-    /// Whether the output is merged by time, and so needs that of each record.
-    is_for_merge: bool,
-    spare: SpareBuffers,
+    spare: SpareLines,
 }
 
-/// Reused, because the kernel would have to clear the pages of new ones.
-type SpareBuffers = Arc<Mutex<Vec<Vec<u8>>>>;
+/// A copy of one version of the sink for each thread.
+struct Snapshot {
+    workers: Vec<Mutex<Worker>>,
+    version: u64,
+}
+
+struct Pending {
+    job: Fetched,
+    /// That of its snapshot.
+    version: u64,
+    chunks: Receiver<Chunk>,
+}
 
 /// What the threads have made of a job.
 pub(super) struct Outcome {
@@ -64,22 +79,13 @@ pub(super) struct Outcome {
 
 /// They end when this is dropped.
 struct Threads {
-    jobs: Sender<(Fetched, SyncSender<Chunk>)>,
+    jobs: Sender<(Fetched, Arc<Snapshot>, SyncSender<Chunk>)>,
     count: usize,
 }
 
-/// The output for the records up to `next_offset`.
-struct Chunk {
-    lines: Lines,
-    printed: u64,
-    totals: Totals,
-    /// `None` if the job is complete.
-    next_offset: Option<i64>,
-}
-
 impl Pipeline {
-    pub(super) fn for_merge() -> Self {
-        Self { is_for_merge: true, ..Self::default() }
+    pub(super) fn new(purpose: Purpose) -> Self {
+        Self { purpose, ..Self::default() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -88,63 +94,96 @@ impl Pipeline {
 
     pub(super) fn is_full(&self) -> bool {
         let threads = self.threads.as_ref().map_or(0, |threads| threads.count);
-        self.pending.len() > threads * JOBS_PER_THREAD || self.pending_bytes > PENDING_BYTES_MAX
+        let has_small_jobs =
+            self.purpose == Purpose::Merge && self.pending_bytes < threads * JOBS_PER_THREAD * JOB_BYTES / 2;
+        let jobs_per_thread = if has_small_jobs { SMALL_JOBS_PER_THREAD } else { JOBS_PER_THREAD };
+        self.pending.len() > threads * jobs_per_thread || self.pending_bytes > PENDING_BYTES_MAX
     }
 
-    /// Returns false if the pipeline is empty and the caller should print `fetched` itself.
+    /// Returns false if the pipeline is empty and the caller should handle `fetched` itself.
     pub(super) fn submit(&mut self, fetched: &Fetched, sink: &Sink) -> bool {
         sink.stored_search.observe(fetched);
-        let needs_sink = || !sink.is_stateless() || sink.has_file_for(&fetched.topic);
-        if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || needs_sink()) {
+        let is_possible = match self.purpose {
+            Purpose::Print | Purpose::Merge => sink.can_render_ahead(),
+            Purpose::Select => sink.can_select_ahead(),
+        };
+        let bytes_min = if self.purpose == Purpose::Merge { MERGED_BYTES_MIN } else { FETCHED_BYTES_MIN };
+        if self.is_empty() && (fetched.batches.len() < bytes_min || !is_possible) {
             return false;
         }
-        let threads = self
-            .threads
-            .get_or_insert_with(|| Threads::start(|| Worker::new(sink, &self.spare, self.is_for_merge)));
+        let threads = self.threads.get_or_insert_with(Threads::start);
         if threads.count == 0 {
             return false;
         }
+        self.snapshot.take_if(|snapshot| snapshot.version != sink.version());
+        let snapshot = self
+            .snapshot
+            .get_or_insert_with(|| Arc::new(Snapshot::of(sink, threads.count, self.purpose, &self.spare)));
         for job in divide(fetched) {
             let (sender, chunks) = sync_channel(CHUNKS_PER_JOB);
             // If no thread takes the job, its channel closes and the sink gets all of it.
-            let _ = threads.jobs.send((job.clone(), sender));
+            let _ = threads.jobs.send((job.clone(), Arc::clone(snapshot), sender));
             self.pending_bytes += job.batches.len();
-            self.pending.push_back((job, chunks));
+            self.pending.push_back(Pending { job, version: snapshot.version, chunks });
         }
         true
     }
 
+    fn pop_oldest(&mut self) -> Option<Pending> {
+        let oldest = self.pending.pop_front()?;
+        self.pending_bytes -= oldest.job.batches.len();
+        Some(oldest)
+    }
+
+    /// Prints all of the oldest job.
+    pub(super) fn print_oldest(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        if let Some(rest) = self.write_oldest(reader.sink, reader.output)? {
+            reader.print(&rest)?;
+        }
+        reader.reset_idle();
+        Ok(())
+    }
+
     /// Writes the output of the oldest job. Returns the part that the sink has to print itself.
-    pub(super) fn write_oldest(
-        &mut self,
-        sink: &mut Sink,
-        output: &mut Output,
-    ) -> io::Result<Option<Fetched>> {
-        let Some((mut rest, chunks)) = self.pending.pop_front() else { return Ok(None) };
-        self.pending_bytes -= rest.batches.len();
-        for Chunk { lines: Lines { text, .. }, printed, totals, next_offset } in chunks {
-            if printed >= sink.remaining() {
+    fn write_oldest(&mut self, sink: &mut Sink, output: &mut Output) -> anyhow::Result<Option<Fetched>> {
+        let Some(Pending { job: mut rest, version, chunks }) = self.pop_oldest() else { return Ok(None) };
+        if version != sink.version() {
+            return Ok(Some(rest));
+        }
+        for Chunk { lines, selected, totals, next_offset, .. } in chunks {
+            if selected >= sink.remaining() {
                 break;
             }
-            if text.len() >= JOB_BYTES / 2 && !std::mem::replace(&mut self.has_grown_pipe, true) {
+            // If the text cannot be kept, the sink's own attempt reports why.
+            let Ok(is_kept) = sink.renderer.keep_output(&lines.text) else { break };
+            if lines.text.len() >= JOB_BYTES / 2 && !std::mem::replace(&mut self.has_grown_pipe, true) {
                 output.grow_pipe(PIPE_BYTES);
             }
-            output.write_all(&text)?;
-            sink.printed += printed;
+            if !is_kept {
+                output.write_all(&lines.text)?;
+            }
+            sink.printed += selected - lines.records.len() as u64;
             sink.renderer.add_totals(totals);
+            if lines.records.len() > 0 {
+                sink.advance(&rest, lines.records.at(0).offset.0);
+                let printed = lines.records.with(0, |record| sink.print_selected(record, output));
+                printed.map_err(|error| error.in_partition(&rest.topic, rest.partition))?;
+            }
             sink.advance(&rest, next_offset.unwrap_or_else(|| rest.next_position().0));
-            self.recycle(text);
+            self.recycle(lines);
             let Some(next_offset) = next_offset else { return Ok(None) };
             rest.from = next_offset;
         }
         Ok(Some(rest))
     }
 
-    /// Waits for the oldest job.
+    /// Waits for the oldest job of a merge.
     pub(super) fn take_oldest(&mut self, sink: &mut Sink) -> Option<Outcome> {
-        let (job, chunks) = self.pending.pop_front()?;
-        self.pending_bytes -= job.batches.len();
+        let Pending { job, version, chunks } = self.pop_oldest()?;
         let mut outcome = Outcome { lines: Vec::new(), rest_from: Some(job.from), job };
+        if version != sink.version() {
+            return Some(outcome);
+        }
         for Chunk { lines, totals, next_offset, .. } in chunks {
             sink.renderer.add_totals(totals);
             outcome.lines.push(lines);
@@ -153,11 +192,31 @@ impl Pipeline {
         Some(outcome)
     }
 
-    pub(super) fn recycle(&self, mut buffer: Vec<u8>) {
+    /// Waits for the oldest job of a selection.
+    pub(super) fn take_verdicts(&mut self) -> Option<Vec<(i64, bool)>> {
+        let chunk = self.pop_oldest()?.chunks.recv();
+        Some(chunk.map(|chunk| chunk.verdicts).unwrap_or_default())
+    }
+
+    pub(super) fn cancel(&mut self) {
+        self.pending.clear();
+        self.pending_bytes = 0;
+    }
+
+    pub(super) fn recycle(&self, mut lines: Lines) {
         let mut spare = self.spare.lock();
-        if spare.len() < SPARE_BUFFERS_MAX {
-            buffer.clear();
-            spare.push(buffer);
+        if spare.len() < SPARE_LINES_MAX {
+            lines.clear();
+            spare.push(lines);
+        }
+    }
+}
+
+impl Snapshot {
+    fn of(sink: &Sink, threads: usize, purpose: Purpose, spare: &SpareLines) -> Self {
+        Self {
+            workers: (0..threads).map(|_| Mutex::new(Worker::new(sink, purpose, spare))).collect(),
+            version: sink.version(),
         }
     }
 }
@@ -181,101 +240,32 @@ fn divide(fetched: &Fetched) -> Vec<Fetched> {
 }
 
 impl Threads {
-    fn start(new_worker: impl Fn() -> Worker) -> Self {
+    fn start() -> Self {
         let (jobs, queue) = channel();
-        let queue = Arc::new(Mutex::new(queue));
-        let spawn = |_: &usize| {
-            let queue = Arc::clone(&queue);
-            let mut worker = new_worker();
-            let take = move || queue.lock().recv().ok();
-            let run = move || std::iter::from_fn(take).for_each(|(job, chunks)| worker.run(&job, &chunks));
-            thread::Builder::new().name("format".to_owned()).spawn(run).is_ok()
-        };
+        let mut threads = Self { jobs, count: 0 };
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
-        let threads = if cores > 1 { cores.min(THREADS_MAX) } else { 0 };
-        Self { jobs, count: (0..threads).filter(spawn).count() }
-    }
-}
-
-struct Worker {
-    renderer: Renderer,
-    reading: ReadState,
-    /// Whether the sink decodes records with a schema ID.
-    expects_ids: bool,
-    formats: Arc<Formats>,
-    /// For a merge, the timestamps that can be selected.
-    merged_ms: Option<Range<i64>>,
-    spare: SpareBuffers,
-}
-
-/// The rest of a job is left to the sink.
-struct Stopped;
-
-impl From<(i64, BatchError)> for Stopped {
-    fn from(_: (i64, BatchError)) -> Self {
-        Self
-    }
-}
-
-impl Worker {
-    fn new(sink: &Sink, spare: &SpareBuffers, is_for_merge: bool) -> Self {
-        let mut renderer = sink.renderer.clone();
-        renderer.take_totals();
-        let mut reading = ReadState::default();
-        reading.shows_control = sink.reading.shows_control;
-        // The last record of a batch tells a merge how far its partition has come.
-        reading.prefilter = sink.prefilter(is_for_merge.into());
-        let merged_ms = if is_for_merge { Some(sink.selectable_ms()) } else { None };
-        renderer.speculate();
-        Self {
-            renderer,
-            reading,
-            expects_ids: sink.expects_ids(),
-            formats: sink.formats(),
-            merged_ms,
-            spare: Arc::clone(spare),
+        let queue = Arc::new(Mutex::new(queue));
+        while cores > 1 && threads.count < cores.min(THREADS_MAX) {
+            let (queue, index) = (Arc::clone(&queue), threads.count);
+            let take = move || queue.lock().recv().ok();
+            let run = move || {
+                while let Some((job, snapshot, chunks)) = take() {
+                    snapshot.workers[index].lock().run(&job, &chunks);
+                }
+            };
+            if thread::Builder::new().name("format".to_owned()).stack_size(STACK_BYTES).spawn(run).is_err() {
+                break;
+            }
+            threads.count += 1;
         }
-    }
-
-    fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
-        let Self { renderer, reading, expects_ids, formats, merged_ms, spare } = self;
-        // Without a chunk, the sink gets the whole job.
-        let Some(decoded) = formats.without_decoder(&job.topic) else { return };
-        let empty = |next_offset| {
-            let lines = Lines::in_buffer(spare.lock().pop().unwrap_or_default());
-            Chunk { lines, printed: 0, totals: Totals::default(), next_offset }
-        };
-        let mut chunk = empty(Some(job.from));
-        let read = job.read(reading, |batch, record| {
-            if record.body_size > RECORD_BYTES_MAX || (*expects_ids && may_have_schema(record)) {
-                return Err(Stopped);
-            }
-            let fetched = LogRecord::of(job, batch, record);
-            let is_selected =
-                renderer.render(fetched, &decoded, 0, &mut chunk.lines.text).map_err(|_| Stopped)?;
-            if let Some(times_ms) = merged_ms {
-                chunk.lines.note(record.timestamp_ms, is_selected, times_ms);
-            }
-            chunk.printed += u64::from(is_selected);
-            chunk.next_offset = Some(record.offset.0 + 1);
-            if chunk.lines.text.len() >= CHUNK_BYTES {
-                chunk.totals = renderer.take_totals();
-                let next = empty(chunk.next_offset);
-                chunks.send(std::mem::replace(&mut chunk, next)).map_err(|_| Stopped)?;
-            }
-            Ok(ControlFlow::Continue(()))
-        });
-        chunk.totals = renderer.take_totals();
-        chunk.next_offset = chunk.next_offset.filter(|_| read.is_err());
-        // The receiver is gone if the output has ended.
-        let _ = chunks.send(chunk);
+        threads
     }
 }
 
 #[cfg(test)]
 mod tests {
     use klamm_cli_base::format::RecordFormat;
-    use klamm_cli_base::render::{Conditions, Filter, Selection, Skipped};
+    use klamm_cli_base::render::{Conditions, Filter, Renderer, Selection, Skipped};
     use klamm_record::{BatchBuilder, Codec, Compression};
     use klamm_types::{LeaderEpoch, Offset};
     use proptest::prelude::*;
@@ -283,6 +273,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
+    use crate::read::worker::RECORD_BYTES_MAX;
 
     /// What sets a batch apart from ordinary JSON lines.
     #[derive(Debug, Clone, Copy)]
@@ -384,10 +375,14 @@ mod tests {
                     (!uses_pipeline || !pipeline.submit(fetched, &sink)).then(|| fetched.clone())
                 }
                 None if pipeline.is_empty() => break,
-                None => pipeline.write_oldest(&mut sink, &mut output).unwrap(),
+                None => pipeline.write_oldest(&mut sink, &mut output).unwrap_or_else(|why| {
+                    error = Some(why.to_string());
+                    None
+                }),
             };
-            error =
-                rest.and_then(|rest| sink.print(&rest, &mut output).err()).map(|error| format!("{error:?}"));
+            if let Some(Err(why)) = rest.map(|rest| sink.print(&rest, &mut output)) {
+                error = Some(why.in_partition("t", 0).to_string());
+            }
         }
         (
             output.bytes().to_vec(),

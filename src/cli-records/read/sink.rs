@@ -9,7 +9,7 @@ use std::time::Duration;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::{Output, WhenClosed, message_time};
-use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Selection};
+use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable};
 use klamm_client::{Fetched, Prefilter, ReadState};
@@ -22,10 +22,10 @@ use super::PrintError;
 use super::buffer::RecordBuffer;
 use super::context::Context;
 use super::cursor_file::CursorFile;
-use super::decoding::Decoder;
+use super::decoding::{Decoder, is_rejected_early};
 use super::held::{Added, Held};
-use super::rendered::{Lines, Rendered};
 use super::stored_search::StoredSearch;
+use super::verdicts::Verdicts;
 use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
 
@@ -54,6 +54,7 @@ pub(crate) struct Sink {
     /// That of `reading`, while a topic is read to which it does not apply.
     pub(super) resting_prefilter: Option<Prefilter>,
     pub(super) stored_search: StoredSearch,
+    pub(super) verdicts: Verdicts,
     /// `-c`.
     count_max: u64,
     /// `-u`.
@@ -71,7 +72,7 @@ pub(crate) struct Sink {
     /// `--cursor`.
     pub(crate) cursor: Option<CursorFile>,
     /// Empty between calls.
-    buffer: Vec<u8>,
+    pub(super) buffer: Vec<u8>,
 }
 
 /// How far [`Sink::print_until`] got, also if it failed.
@@ -98,6 +99,7 @@ impl Sink {
             reading: ReadState::default(),
             resting_prefilter: None,
             stored_search: StoredSearch::default(),
+            verdicts: Verdicts::default(),
             count_max,
             is_unbuffered: false,
             tally: None,
@@ -136,21 +138,35 @@ impl Sink {
         self.decoder.as_ref().is_some_and(Decoder::expects_ids)
     }
 
-    /// Whether the renderer alone produces the output, so that other threads can prepare it. They must leave records
-    /// with a schema ID, and topics whose format is a schema, to the sink.
-    pub(super) fn is_stateless(&self) -> bool {
-        self.renderer.is_stateless()
-            && self.renderer.selection.key.is_none()
+    /// Whether other threads can select records, with copies of the decoder and the renderer.
+    pub(super) fn can_select_ahead(&self) -> bool {
+        self.renderer.selection.key.is_none()
             && self.renderer.selection.offsets.is_none()
-            && self.decoder.as_ref().is_none_or(Decoder::is_idle)
+            && self.decoder.as_ref().is_none_or(Decoder::can_be_copied)
+    }
+
+    /// Whether they can also prepare the output.
+    pub(super) fn can_render_ahead(&self) -> bool {
+        self.can_select_ahead()
+            && self.renderer.can_be_copied()
             && self.context.is_none()
             && self.tally.is_none()
             && !self.is_unbuffered
     }
 
+    /// What those threads have made is valid until this grows.
+    #[inline]
+    pub(super) fn version(&self) -> u64 {
+        self.renderer.version() + self.decoder.as_ref().map_or(0, Decoder::version)
+    }
+
+    pub(super) fn has_schemas(&self) -> bool {
+        self.decoder.as_ref().is_some_and(Decoder::has_schemas)
+    }
+
     /// Counts the records of `fetched` by its batches' headers. Returns false if they have to be printed.
     pub(super) fn count_batches(&mut self, fetched: &Fetched) -> bool {
-        let is_enough = self.renderer.only_counts() && self.decoder.is_none() && self.is_stateless();
+        let is_enough = self.renderer.only_counts() && self.decoder.is_none() && self.can_render_ahead();
         let count = is_enough.then(|| fetched.count(&self.reading)).flatten();
         self.printed += count.unwrap_or(0);
         count.is_some()
@@ -234,6 +250,9 @@ impl Sink {
         let tally = self.tally.clone();
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
         self.prepare_for(fetched);
+        if self.context.is_some() {
+            self.select_ahead(fetched);
+        }
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
             let record = LogRecord::of(fetched, batch, record);
@@ -246,6 +265,7 @@ impl Sink {
             Ok::<_, PrintError>(if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         });
         self.reading = reading;
+        self.verdicts.clear();
         drop(tally);
         writer.write_rest(&mut self.buffer)?;
         let _ = read?;
@@ -294,57 +314,23 @@ impl Sink {
     ) -> Result<Added, PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, false);
         self.prepare_for(fetched);
-        let mut reading = std::mem::take(&mut self.reading);
         let audits_all = self.tally.is_some() && held.keeps_all();
+        let holds_all = audits_all || self.context.is_some();
+        if !holds_all {
+            self.select_ahead(fetched);
+        }
+        let mut reading = std::mem::take(&mut self.reading);
         let times_ms = if audits_all { None } else { self.renderer.selection.times_ms() };
         let added = held.add(fetched, &mut reading, times_ms.as_ref(), |record| {
-            Ok::<_, PrintError>(audits_all || self.context.is_some() || self.selects(record, writer)?)
+            Ok::<_, PrintError>(holds_all || self.selects(record, writer)?)
         });
         self.reading = reading;
+        self.verdicts.clear();
         added
     }
 
     pub(super) fn selectable_ms(&self) -> Range<i64> {
         self.renderer.selection.times_ms().unwrap_or(i64::MIN..i64::MAX)
-    }
-
-    /// The output for `fetched`, of a sink that [is stateless](Self::is_stateless).
-    pub(super) fn render(&mut self, fetched: &Fetched, output: &mut Output) -> Result<Lines, PrintError> {
-        let writer = &mut ChunkedWriter::new(output, None, false);
-        let times_ms = self.selectable_ms();
-        let mut lines = Lines::default();
-        self.prepare_for(fetched);
-        let mut reading = std::mem::take(&mut self.reading);
-        let read = fetched.read(&mut reading, |batch, record| {
-            let in_log = LogRecord::of(fetched, batch, record);
-            let mut own = None;
-            let mut is_selected = false;
-            if let Some(decoded) = self.decode_candidate(&mut own, in_log, writer)? {
-                match self.renderer.render(in_log, decoded, 0, &mut lines.text) {
-                    Ok(is_rendered) => is_selected = is_rendered,
-                    Err(error) => self.skip(in_log, error, writer)?,
-                }
-            }
-            lines.note(record.timestamp_ms, is_selected, &times_ms);
-            Ok::<_, PrintError>(ControlFlow::Continue(()))
-        });
-        self.reading = reading;
-        read.map(|_| lines)
-    }
-
-    /// Prints and removes the oldest records for as long as `is_due` holds.
-    pub(super) fn print_rendered(
-        &mut self,
-        rendered: &mut Rendered,
-        output: &mut Output,
-        is_due: impl Fn(&Rendered) -> bool,
-    ) -> io::Result<()> {
-        let writer = &mut ChunkedWriter::new(output, None, false);
-        while !self.is_done() && rendered.oldest().is_some() && is_due(rendered) {
-            rendered.move_oldest(&mut self.buffer);
-            self.count_printed(writer)?;
-        }
-        writer.write_rest(&mut self.buffer)
     }
 
     /// Prints a record that [`Self::hold`] has selected.
@@ -359,15 +345,23 @@ impl Sink {
         }
         if self.context.is_some() || self.tally.is_some() {
             self.append(record, writer)?;
-            return Ok(writer.write_rest(&mut self.buffer)?);
+        } else {
+            self.append_selected(record, writer)?;
         }
+        Ok(writer.write_rest(&mut self.buffer)?)
+    }
+
+    pub(super) fn append_selected(
+        &mut self,
+        record: LogRecord<'_>,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<(), PrintError> {
         let mut own = None;
         let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(()) };
-        if let Err(error) = self.renderer.format(record, decoded, self.printed, &mut self.buffer) {
-            return self.skip(record, error, writer);
+        match self.renderer.format(record, decoded, self.printed, &mut self.buffer) {
+            Ok(()) => Ok(self.count_printed(writer)?),
+            Err(error) => self.skip(record, error, writer),
         }
-        self.count_printed(writer)?;
-        Ok(writer.write_rest(&mut self.buffer)?)
     }
 
     /// Takes records from the end of `records` until one is older than `since_ms`, and prints those that are selected.
@@ -446,17 +440,24 @@ impl Sink {
     }
 
     #[inline]
-    fn count_printed(&mut self, writer: &mut ChunkedWriter<'_>) -> io::Result<()> {
+    pub(super) fn count_printed(&mut self, writer: &mut ChunkedWriter<'_>) -> io::Result<()> {
         self.printed += 1;
         writer.write_if_full(&mut self.buffer)
     }
 
-    fn selects(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<bool, PrintError> {
+    pub(super) fn selects(
+        &mut self,
+        record: LogRecord<'_>,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<bool, PrintError> {
         if !self.has_key(record, writer)? {
             return Ok(false);
         }
         if !self.renderer.selection.tests_content() {
             return Ok(true);
+        }
+        if let Some(is_selected) = self.verdicts.take(record.record.offset.0, self.version()) {
+            return Ok(is_selected);
         }
         let mut own = None;
         let Some(decoded) = self.decode_candidate(&mut own, record, writer)? else { return Ok(false) };
@@ -591,25 +592,6 @@ impl Sink {
         }
         Ok(())
     }
-}
-
-/// Whether a filter rejects the record before its value is decoded, which then can cause no error.
-#[inline(always)]
-fn is_rejected_early(decoder: &mut Option<Decoder>, selection: &Selection, record: LogRecord<'_>) -> bool {
-    let Some(decoder) = decoder else { return false };
-    if !selection.tests_content() || !decoder.applies_to(record) {
-        return false;
-    }
-    if selection.rejects_metadata(record) {
-        return true;
-    }
-    if !selection.searches(Side::Key) {
-        return false;
-    }
-    // If the key cannot be decoded, the decoding of the whole record reports that.
-    let only_key =
-        decoder.decode(LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record });
-    only_key.is_ok_and(|decoded| selection.rejects_key(record, &decoded))
 }
 
 /// Decodes a record with its schemas, if there is a decoder. The inner error concerns only this record.

@@ -9,5 +9,6 @@ mod prefixes;
 mod protobuf;
 mod queries;
 pub mod supervised_registry;
+mod threads;
 mod unasked;
 mod values;

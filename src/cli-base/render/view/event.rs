@@ -1,6 +1,7 @@
 //! Finds the level and the message in a JSON object.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use klamm_json::scan;
 use klamm_query::{DEPTH_MAX, LineFormat};
@@ -24,6 +25,17 @@ pub(super) struct Event<'a> {
     pub(super) message_json: &'a [u8],
 }
 
+/// A member of the outermost object, by its place in the JSON, so that the object is scanned only once.
+#[derive(Clone)]
+pub(super) struct Member {
+    /// Between its quotes.
+    pub(super) name: Range<usize>,
+    pub(super) has_escapes: bool,
+    /// That of the name as it is written.
+    pub(super) role: Role,
+    pub(super) value: Range<usize>,
+}
+
 impl Event<'_> {
     /// Whether this part of the JSON is the level or the message, and not just equal to it.
     pub(super) fn has_taken(&self, value: &[u8]) -> bool {
@@ -36,11 +48,16 @@ impl Event<'_> {
     }
 }
 
-/// `lines` is the format that `json` was made by. `path` is an empty buffer.
-pub(super) fn classify<'a>(json: &'a [u8], lines: Option<&LineFormat>, path: &mut Vec<u8>) -> Content<'a> {
+/// `lines` is the format that `json` was made by. `path` is an empty buffer, and `members` are replaced by those of an event.
+pub(super) fn classify<'a>(
+    json: &'a [u8],
+    lines: Option<&LineFormat>,
+    path: &mut Vec<u8>,
+    members: &mut Vec<Member>,
+) -> Content<'a> {
     let mut found = Found::default();
     match scan::skip_space(json).first() {
-        Some(b'{') if found.search(json, path).is_some() => {
+        Some(b'{') if found.search(json, path, members).is_some() => {
             found.into_event(json, lines).map_or(Content::Json, Content::Event)
         }
         Some(b'[') if scan::is_valid(json, DEPTH_MAX) => Content::Json,
@@ -59,30 +76,50 @@ struct Found<'a> {
 }
 
 impl<'a> Found<'a> {
-    /// `path` has the names of the objects around, each with a dot. Returns `None` if `object` is not valid.
-    fn search(&mut self, object: &'a [u8], path: &mut Vec<u8>) -> Option<()> {
+    /// Returns `None` if `object` is not valid.
+    fn search(&mut self, object: &'a [u8], path: &mut Vec<u8>, members: &mut Vec<Member>) -> Option<()> {
+        let range_of = |part: &[u8]| {
+            let start = part.as_ptr().addr() - object.as_ptr().addr();
+            start..start + part.len()
+        };
+        members.clear();
+        scan::members(object, DEPTH_MAX, |key, value| {
+            let role = loggers::role(key.text);
+            members.push(Member {
+                name: range_of(key.text),
+                has_escapes: key.has_escapes,
+                role,
+                value: range_of(value),
+            });
+            self.add(role, key.text, value, path);
+        })
+    }
+
+    /// `path` has the names of the objects around, each with a dot.
+    #[inline]
+    fn add(&mut self, role: Role, name: &[u8], value: &'a [u8], path: &mut Vec<u8>) {
+        match role {
+            Role::Level(scale) => self.add_level(scale, value),
+            Role::Message(wording) => self.add_message(wording, value),
+            Role::Time => self.has_time = true,
+            Role::Group => self.add_group(name, value, path),
+            Role::Trace | Role::Routine | Role::Other => {}
+        }
+    }
+
+    #[inline(never)]
+    fn add_group(&mut self, name: &[u8], object: &'a [u8], path: &mut Vec<u8>) {
+        let outer_length = path.len();
+        path.extend_from_slice(name);
+        path.push(b'.');
         let length = path.len();
         scan::members(object, DEPTH_MAX, |key, value| {
-            let role = if length == 0 {
-                loggers::role(key.text)
-            } else {
-                path.extend_from_slice(key.text);
-                loggers::role(path)
-            };
+            path.extend_from_slice(key.text);
+            let role = loggers::role(path);
             path.truncate(length);
-            match role {
-                Role::Level(scale) => self.add_level(scale, value),
-                Role::Message(wording) => self.add_message(wording, value),
-                Role::Time => self.has_time = true,
-                Role::Group => {
-                    path.extend_from_slice(key.text);
-                    path.push(b'.');
-                    self.search(value, path);
-                    path.truncate(length);
-                }
-                Role::Trace | Role::Routine | Role::Other => {}
-            }
-        })
+            self.add(role, key.text, value, path);
+        });
+        path.truncate(outer_length);
     }
 
     fn add_level(&mut self, scale: Scale, json: &'a [u8]) {
@@ -140,7 +177,11 @@ fn between_quotes(json: &[u8]) -> Option<&[u8]> {
 #[inline]
 pub(super) fn string_text(json: &[u8]) -> Option<Cow<'_, [u8]>> {
     let text = between_quotes(json)?;
-    if text.contains(&b'\\') { scan::unescape_lossy(json).map(Cow::Owned) } else { Some(Cow::Borrowed(text)) }
+    if text.iter().fold(false, |has, byte| has | (*byte == b'\\')) {
+        scan::unescape_lossy(json).map(Cow::Owned)
+    } else {
+        Some(Cow::Borrowed(text))
+    }
 }
 
 /// The journal writes a message that has control characters as an array of its bytes.

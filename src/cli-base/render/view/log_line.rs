@@ -8,18 +8,20 @@
 
 use std::borrow::Cow;
 
-use klamm_json::scan;
-use klamm_query::times::TimeParser;
+use klamm_json::scan::{self, Key};
 use klamm_query::{DEPTH_MAX, LineFormat};
 use regex::bytes::Regex;
 
-use super::event::{Event, string_text};
+use super::event::{Event, Member, string_text};
 use super::json::{self, Spacing};
 use super::loggers::{self, Role, Severity};
 use super::paint::{
-    BLUE, BOLD_AMBER, BOLD_RED, CONTINUATION, GRAY, GREEN, INNER_CONTINUATION, Painter, WHITE_ON_RED, pad,
+    BLUE, BOLD_AMBER, BOLD_RED, CONTINUATION, GRAY, GREEN, INNER_CONTINUATION, ORANGE, Painter, WHITE_ON_RED,
+    pad,
 };
+use super::time::LineTimes;
 use crate::format::highlight::{MATCH_END, MATCH_START};
+use crate::format::terminal::escape_line;
 
 const LEVEL_COLUMNS: usize = 5;
 /// An object is shown as JSON if it is deeper, or its path is longer. So the output and the time grow no faster than the value.
@@ -31,6 +33,8 @@ const FLATTENED_PATH_BYTES_MAX: usize = 48;
 pub(super) struct Buffers {
     /// The name of a field, after those of the objects around it.
     pub(super) path: Vec<u8>,
+    /// Those of the last value that was classified.
+    pub(super) members: Vec<Member>,
     /// The fields that end the first line, so that a cut takes them first.
     routine: Vec<u8>,
     /// The lines below the first one.
@@ -44,7 +48,7 @@ pub(super) struct LogLine<'a> {
     /// The format that has read the event, if that was a line of text.
     pub(super) lines: Option<&'a LineFormat>,
     pub(super) timestamp_ms: i64,
-    pub(super) times: TimeParser,
+    pub(super) times: &'a mut LineTimes,
     pub(super) painter: Painter<'a>,
     pub(super) buffers: &'a mut Buffers,
 }
@@ -68,7 +72,7 @@ impl LogLine<'_> {
             out.pop();
         }
         self.buffers.message_end = Some(out.len());
-        self.write_members(self.event.json, Place::default(), out);
+        self.write_outer_members(out);
         out.append(&mut self.buffers.routine);
     }
 
@@ -93,28 +97,87 @@ impl LogLine<'_> {
         pad(LEVEL_COLUMNS.saturating_sub(level.label.len() + level.distance.len()), out);
     }
 
-    fn write_members(&mut self, object: &[u8], place: Place, out: &mut Vec<u8>) {
-        let length = self.buffers.path.len();
-        scan::members(object, DEPTH_MAX, |key, value| {
+    fn write_outer_members(&mut self, out: &mut Vec<u8>) {
+        let json = self.event.json;
+        let is_plain = self.painter.highlighter.value_patterns.is_empty() && is_plain(json);
+        let members = std::mem::take(&mut self.buffers.members);
+        for Member { name, has_escapes, role, value } in &members {
+            let (name, value) = (&json[name.clone()], &json[value.clone()]);
             if self.event.has_taken(value) {
-                return;
+                continue;
             }
-            if key.has_escapes {
-                let name = scan::unescape_lossy(&[b"\"", key.text, b"\""].concat());
-                self.buffers.path.extend(name.unwrap_or_default());
-            } else {
-                self.buffers.path.extend_from_slice(key.text);
+            if !(is_plain && self.write_plain_member(name, *role, value, out)) {
+                self.write_named(Key { text: name, has_escapes: *has_escapes }, value, Place::default(), out);
             }
-            self.write_member(value, place, out);
-            self.buffers.path.truncate(length);
+        }
+        self.buffers.members = members;
+    }
+
+    /// A shortcut for the strings and numbers of an event that [is plain](is_plain) and has no matches. Returns false, and writes
+    /// nothing, for any other member.
+    #[inline]
+    fn write_plain_member(&mut self, name: &[u8], role: Role, json: &[u8], out: &mut Vec<u8>) -> bool {
+        let is_word = |text: &[u8]| !text.is_empty() && text.iter().all(|byte| *byte != b' ');
+        let (value, is_number) = match json {
+            _ if !is_word(name) => return false,
+            [b'"', text @ .., b'"'] => (if is_word(text) { text } else { json }, false),
+            [b'-' | b'0'..=b'9', ..] => (json, true),
+            _ => return false,
+        };
+        if role == Role::Time && self.is_record_time(json) {
+            return true;
+        }
+        let painter = self.painter;
+        if matches!(role, Role::Time | Role::Routine) {
+            let out = &mut self.buffers.routine;
+            out.push(b' ');
+            painter.begin(GRAY, out);
+            out.extend_from_slice(name);
+            out.push(b'=');
+            out.extend_from_slice(value);
+            painter.end(out);
+            return true;
+        }
+        out.push(b' ');
+        painter.begin(BLUE, out);
+        out.extend_from_slice(name);
+        out.push(b'=');
+        painter.end(out);
+        if is_number {
+            painter.paint(ORANGE, value, out);
+        } else {
+            out.extend_from_slice(value);
+        }
+        true
+    }
+
+    fn write_members(&mut self, object: &[u8], place: Place, out: &mut Vec<u8>) {
+        scan::members(object, DEPTH_MAX, |key, value| {
+            if !self.event.has_taken(value) {
+                self.write_named(key, value, place, out);
+            }
         });
+    }
+
+    fn write_named(&mut self, key: Key<'_>, value: &[u8], place: Place, out: &mut Vec<u8>) {
+        let length = self.buffers.path.len();
+        if key.has_escapes {
+            let name = scan::unescape_lossy(&[b"\"", key.text, b"\""].concat());
+            self.buffers.path.extend(name.unwrap_or_default());
+        } else {
+            self.buffers.path.extend_from_slice(key.text);
+        }
+        self.write_member(value, place, out);
+        self.buffers.path.truncate(length);
     }
 
     fn write_member(&mut self, value: &[u8], place: Place, out: &mut Vec<u8>) {
         let role = loggers::role(&self.buffers.path);
         let is_routine = place.is_routine || matches!(role, Role::Time | Role::Routine);
+        if role == Role::Time && self.is_record_time(value) {
+            return;
+        }
         match value {
-            _ if role == Role::Time && self.is_record_time(value) => {}
             // The format has this field, but the line does not.
             b"null" if matches!(self.lines, Some(LineFormat::Syslog(_) | LineFormat::Pattern(_))) => {}
             [b'{', members @ ..] if self.flattens(members, place) => {
@@ -144,15 +207,18 @@ impl LogLine<'_> {
     }
 
     /// Whether the time is that of the record, to the millisecond, or to the second if it has no fraction.
-    fn is_record_time(&self, json: &[u8]) -> bool {
+    fn is_record_time(&mut self, json: &[u8]) -> bool {
         let text = string_text(json);
-        let Ok(text) = str::from_utf8(text.as_deref().unwrap_or(json)) else { return false };
-        let Some(time_ms) = self.times.parse(text, self.timestamp_ms.into()) else { return false };
+        let text = text.as_deref().unwrap_or(json);
+        let Some(time_ms) = self.times.parse(text, self.timestamp_ms) else { return false };
         if time_ms == self.timestamp_ms {
             return true;
         }
-        let is_finer_number = text.len() > 10 && text.bytes().all(|byte| byte.is_ascii_digit());
-        time_ms == self.timestamp_ms / 1000 * 1000 && !is_finer_number && !text.contains(['.', ','])
+        if time_ms != self.timestamp_ms / 1000 * 1000 {
+            return false;
+        }
+        let is_finer_number = text.len() > 10 && text.iter().all(u8::is_ascii_digit);
+        !is_finer_number && !text.contains(&b'.') && !text.contains(&b',')
     }
 
     /// `text` is that of a string.
@@ -197,6 +263,12 @@ impl LogLine<'_> {
             }
         });
     }
+}
+
+/// Whether its strings are shown as they are written. Without an early return, the compiler tests many bytes at once.
+fn is_plain(json: &[u8]) -> bool {
+    let has_escapes = json.iter().fold(false, |has, byte| has | (*byte == b'\\'));
+    !has_escapes && matches!(escape_line(json), Cow::Borrowed(_))
 }
 
 /// The first line without its line break, and the rest.

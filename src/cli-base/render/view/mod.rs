@@ -21,7 +21,6 @@ use clap::ColorChoice;
 use cut::{KEY_COLUMNS_MAX, Parts};
 use event::{Content, Event};
 use json::Spacing;
-use klamm_query::times::TimeParser;
 use klamm_query::{LineFormat, Printed};
 use klamm_record::HeaderRef;
 use klamm_types::{Clock, SystemClock, TopicPartition};
@@ -30,9 +29,10 @@ use paint::{
     BLUE, BOLD, CONTINUATION, GRAY, GREEN, INNER_CONTINUATION, ORANGE, PURPLE, Painter, Style, TEAL,
     indent_from, pad,
 };
-use time::TimeColumn;
+use time::{LineTimes, TimeColumn};
 
 use super::binary_advice::BinaryAdvice;
+use crate::changes::Changes;
 use crate::format::highlight::{Highlighter, Matches};
 use crate::format::terminal::{escape_line, escape_text, is_binary};
 use crate::format::{RecordView, write_decimal};
@@ -63,18 +63,22 @@ pub struct View {
     pub binary_advice: BinaryAdvice,
     clock: Arc<dyn Clock>,
     time: TimeColumn,
-    /// For the times within values.
-    times: TimeParser,
+    times: LineTimes,
     has_colors: bool,
     shows_topic: bool,
-    /// The columns are as wide as their widest entry so far.
-    topic_columns: usize,
-    position_columns: usize,
-    key_columns: usize,
+    widths: Widths,
     /// These buffers are empty between records.
     buffers: Buffers,
     parsed: Vec<u8>,
     headers: Vec<u8>,
+}
+
+/// The columns are as wide as their widest entry so far.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Widths {
+    topic: usize,
+    position: usize,
+    key: usize,
 }
 
 /// Whether a terminal gets colors.
@@ -99,12 +103,10 @@ impl View {
             binary_advice: BinaryAdvice::Off,
             clock: SystemClock::new(),
             time: TimeColumn::new(crate::zones::local().clone()),
-            times: crate::zones::line_parser(),
+            times: LineTimes::new(crate::zones::line_parser()),
             has_colors: has_colors(color),
             shows_topic,
-            topic_columns: 0,
-            position_columns: 0,
-            key_columns: 0,
+            widths: Widths::default(),
             buffers: Buffers::default(),
             parsed: Vec::new(),
             headers: Vec::new(),
@@ -123,6 +125,16 @@ impl View {
     /// Whether a line of this format can have a level.
     pub fn may_use(lines: &LineFormat) -> bool {
         !matches!(lines, LineFormat::Raw | LineFormat::Combined)
+    }
+
+    /// Calls `write`, and takes back what that has changed for later records unless `changes` admit it.
+    #[inline]
+    pub(super) fn changing(&mut self, changes: &Changes, write: impl FnOnce(&mut Self)) {
+        let before = (self.widths, self.binary_advice);
+        write(self);
+        if (self.widths, self.binary_advice) != before && !changes.admit() {
+            (self.widths, self.binary_advice) = before;
+        }
     }
 
     /// `lines` reads the value, if that is not JSON.
@@ -186,7 +198,7 @@ impl View {
         let columns = self.write_position(topic, partition, offset, out);
         painter.end(out);
         let excess = |columns: usize| columns.saturating_sub(self.topic_columns_max());
-        let widest = self.position_columns - excess(self.topic_columns);
+        let widest = self.widths.position - excess(self.widths.topic);
         pad(widest.saturating_sub(columns - excess(self.shown_columns(topic))), out);
     }
 
@@ -209,14 +221,14 @@ impl View {
                 painter.end(out);
                 columns
             }
-            None if self.key_columns > 0 => {
+            None if self.widths.key > 0 => {
                 painter.paint(GRAY, b"-", out);
                 1
             }
             None => return,
         };
-        self.key_columns = self.key_columns.max(columns.clamp(1, KEY_COLUMNS_MAX));
-        pad(self.key_columns.saturating_sub(columns), out);
+        self.widths.key = self.widths.key.max(columns.clamp(1, KEY_COLUMNS_MAX));
+        pad(self.widths.key.saturating_sub(columns), out);
     }
 
     /// Widens the column for it, and returns its own width with the topic's whole name.
@@ -232,8 +244,8 @@ impl View {
         out.push(b'@');
         write_decimal(offset, out);
         let columns = self.shown_columns(topic) + out.len() - start;
-        self.topic_columns = self.topic_columns.max(self.shown_columns(topic));
-        self.position_columns = self.position_columns.max(columns);
+        self.widths.topic = self.widths.topic.max(self.shown_columns(topic));
+        self.widths.position = self.widths.position.max(columns);
         columns
     }
 
@@ -246,7 +258,7 @@ impl View {
         out: &mut Vec<u8>,
     ) {
         let is_indented = self.long_values == LongValues::Indented;
-        match event::classify(value, None, &mut self.buffers.path) {
+        match event::classify(value, None, &mut self.buffers.path, &mut self.buffers.members) {
             Content::Event(event) if !is_indented => {
                 return self.write_event(&event, timestamp_ms, None, painter, out);
             }
@@ -284,7 +296,8 @@ impl View {
         let mut json = std::mem::take(&mut self.parsed);
         let mut is_event = false;
         if lines.write_json(line, timestamp_ms.into(), None, &mut json)
-            && let Content::Event(event) = event::classify(&json, Some(lines), &mut self.buffers.path)
+            && let Content::Event(event) =
+                event::classify(&json, Some(lines), &mut self.buffers.path, &mut self.buffers.members)
         {
             self.write_event(&event, timestamp_ms, Some(lines), painter, out);
             if let LineFormat::Pattern(pattern) = lines {
@@ -306,7 +319,7 @@ impl View {
         painter: Painter<'_>,
         out: &mut Vec<u8>,
     ) {
-        LogLine { event, lines, timestamp_ms, times: self.times, painter, buffers: &mut self.buffers }
+        LogLine { event, lines, timestamp_ms, times: &mut self.times, painter, buffers: &mut self.buffers }
             .write(out);
     }
 

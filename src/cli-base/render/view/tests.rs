@@ -1,6 +1,7 @@
 //! What the view shows of records, and of the lines of logs.
 
 use jiff::tz::{TimeZone, offset};
+use klamm_query::times::TimeParser;
 use klamm_types::ManualClock;
 use proptest::prelude::*;
 use regex::bytes::Regex;
@@ -17,7 +18,7 @@ fn view(color: ColorChoice) -> View {
     View {
         clock: ManualClock::new(NOW_MS),
         time: TimeColumn::new(ZONE.clone()),
-        times: TimeParser { local: || &ZONE, is_local: true },
+        times: LineTimes::new(TimeParser { local: || &ZONE, is_local: true }),
         ..View::new([], false, color)
     }
 }
@@ -320,5 +321,19 @@ proptest! {
         let cut = without_styles(&show(view, NOW_MS, None, Some(value.as_bytes())));
         prop_assert_eq!(cut.lines().count(), 1);
         prop_assert!(unicode_width::UnicodeWidthStr::width(cut.trim_end()) <= columns + 1, "{cut:?}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_pattern_without_a_match_changes_nothing(
+        members in prop::collection::vec((r"time|pid|stack|[a ä]{0,2}", r#""[a äb\x7f\u{202e}]{0,3}"|-?[1-9]|null|\{"a":1\}"#), 0..5),
+    ) {
+        let members = String::from_iter(members.iter().map(|(name, value)| format!(r#","{name}":{value}"#)));
+        let value = format!(r#"{{"level":"info","msg":"m"{members}}}"#);
+        let searching = Highlighter { value_patterns: vec![Regex::new("absent").unwrap()], ..Highlighter::default() };
+        let [plain, searched] = [Highlighter::default(), searching]
+            .map(|highlighter| write(&mut view(ColorChoice::Always), &record(value.as_bytes()), None, &highlighter));
+        prop_assert_eq!(plain, searched);
     }
 }

@@ -1,9 +1,10 @@
-//! A record's local time, with the date unless that is today.
+//! The times of the view: that of a record, which is local and has the date unless that is today, and those within its value.
 
 use std::ops::Range;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use klamm_query::times::TimeParser;
 
 const MINUTE_MS: i64 = 60_000;
 const UNKNOWN: &[u8] = b"--:--:--.---";
@@ -51,9 +52,92 @@ impl TimeColumn {
     }
 }
 
+/// Reads the times within values. It keeps the last minute, because most times differ from the one before only in their seconds.
+#[derive(Clone)]
+pub(super) struct LineTimes {
+    parser: TimeParser,
+    /// The text before and after the seconds.
+    head: Vec<u8>,
+    tail: Vec<u8>,
+    /// That of the record, which decides the year and the zone of a time that has none.
+    record_minute: i64,
+    start_ms: i64,
+}
+
+impl LineTimes {
+    pub(super) fn new(parser: TimeParser) -> Self {
+        Self { parser, head: Vec::new(), tail: Vec::new(), record_minute: 0, start_ms: 0 }
+    }
+
+    pub(super) fn parse(&mut self, text: &[u8], timestamp_ms: i64) -> Option<i64> {
+        let record_minute = timestamp_ms / MINUTE_MS;
+        if record_minute == self.record_minute
+            && !self.head.is_empty()
+            && let Some((ms, tail)) = text.strip_prefix(&*self.head).and_then(split_seconds)
+            && tail == self.tail
+        {
+            return Some(self.start_ms + ms);
+        }
+        let time_ms = self.parser.parse(str::from_utf8(text).ok()?, timestamp_ms.into())?;
+        let is_clock =
+            |part: &[u8; 7]| matches!(part, [b'T' | b' ', b'0'..=b'2', b'0'..=b'9', b':', _, _, b':']);
+        if let Some(at) = text.array_windows().position(is_clock)
+            && let (head, rest) = text.split_at(at + 7)
+            && let Some((ms, tail)) = split_seconds(rest)
+            && time_ms % MINUTE_MS == ms
+        {
+            head.clone_into(&mut self.head);
+            tail.clone_into(&mut self.tail);
+            self.record_minute = record_minute;
+            self.start_ms = time_ms - ms;
+        }
+        Some(time_ms)
+    }
+}
+
+/// The milliseconds of the seconds that `text` begins with, as in `07` or `07.25`, and the rest.
+fn split_seconds(text: &[u8]) -> Option<(i64, &[u8])> {
+    let [tens @ b'0'..=b'5', ones @ b'0'..=b'9', rest @ ..] = text else { return None };
+    let digit = |byte: &u8| i64::from(byte - b'0');
+    let whole_ms = digit(tens) * 10_000 + digit(ones) * 1000;
+    let [b'.' | b',', fraction @ ..] = rest else { return Some((whole_ms, rest)) };
+    let (digits, rest) = fraction.split_at(fraction.iter().take_while(|byte| byte.is_ascii_digit()).count());
+    let ms: i64 = digits.iter().zip([100, 10, 1]).map(|(byte, unit_ms)| digit(byte) * unit_ms).sum();
+    (1..=9).contains(&digits.len()).then_some((whole_ms + ms, rest))
+}
+
 #[cfg(test)]
+
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_kept_minute_gives_the_time_of_the_parser() {
+        static ZONE: TimeZone = TimeZone::fixed(jiff::tz::offset(9));
+        const NOW_MS: i64 = 1_767_225_600_123;
+        let parser = TimeParser { local: || &ZONE, is_local: true };
+        let mut times = LineTimes::new(parser);
+        for head in [
+            "2026-01-01T09:00:",
+            "2026-01-01 09:01:",
+            "2026/01/01 09:00:",
+            "Jan  1 09:00:",
+            "01/Jan/2026:09:00:",
+        ] {
+            for tail in ["", "Z", "+01:00", " +0100", " PM", " 2025", "x"] {
+                for seconds in
+                    ["00", "59.9999", "07,25", "60", "7", "07.", "07.1234567891", "071", "00.000000001"]
+                {
+                    let text = format!("{head}{seconds}{tail}");
+                    assert_eq!(
+                        times.parse(text.as_bytes(), NOW_MS),
+                        parser.parse(&text, NOW_MS.into()),
+                        "{text}"
+                    );
+                }
+            }
+        }
+    }
 
     #[test]
     fn a_kept_minute_gives_the_text_of_a_fresh_one() {
