@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm_log_reader::{CompactionState, PartitionFiles, SegmentFile, Situation, State};
+use klamm_log_reader::{CompactionState, DirectoryReader, PartitionFiles, SegmentFile, Situation, State};
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::{Suffix, file_name, swap_name};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition};
@@ -17,6 +17,8 @@ pub(super) struct Context {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) dir: PathBuf,
     pub(super) source: PartitionFiles,
+    /// The folder that `dir` is in.
+    pub(super) parent: Option<DirectoryReader>,
     pub(super) partition: Option<TopicPartition>,
     pub(super) state: State,
     /// Sorted by base offset.

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
-use klamm_log_reader::{CleanupPolicy, CompactionState, State, state_of};
+use klamm_log_reader::{CleanupPolicy, CompactionState, DirectoryReader, State, state_of};
 use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, render_clean_shutdown,
@@ -148,6 +149,8 @@ pub struct DirectoryInfo {
     pub(super) cleaned: Offsets,
     pub(super) findings: Findings,
     pub(super) files: u64,
+    /// Shared by the checks of its logs, so that they do not each parse the checkpoints.
+    pub(super) reader: OnceLock<DirectoryReader>,
 }
 
 impl DirectoryInfo {
@@ -162,6 +165,7 @@ impl DirectoryInfo {
             cleaned: None,
             findings: Findings::default(),
             files: 0,
+            reader: OnceLock::new(),
         };
         info.recovery_points = info.offsets(disk, RECOVERY_POINT_FILE)?;
         info.high_watermarks = info.offsets(disk, HIGH_WATERMARK_FILE)?;

@@ -92,6 +92,7 @@ impl LogCheck {
         let replicas = partition.as_ref().and_then(|partition| known?.partition(partition));
         let mut context = Context {
             source: PartitionFiles::new(Arc::clone(&disk), dir),
+            parent: parent_of(&disk, dir, info),
             disk,
             dir: dir.to_owned(),
             state,
@@ -261,11 +262,21 @@ fn is_of_old_broker(context: &Context) -> bool {
         && context.segments.iter().filter_map(magic).max().is_some_and(|it| it < MAGIC)
 }
 
+fn parent_of(disk: &Arc<dyn Disk>, dir: &Path, info: Option<&DirectoryInfo>) -> Option<DirectoryReader> {
+    let parent = dir.parent()?;
+    let open = || DirectoryReader::at(Arc::clone(disk), parent);
+    match info {
+        Some(info) if info.path == parent => Some(info.reader.get_or_init(open).clone()),
+        _ => Some(open()),
+    }
+}
+
 /// The log as the commands read it.
 fn reader_of(context: &Context) -> LogReader {
     let in_log_directory = || {
-        let directory = DirectoryReader::at(Arc::clone(&context.disk), context.dir.parent()?);
-        directory
+        context
+            .parent
+            .as_ref()?
             .log(context.partition.as_ref()?, context.situation())
             .ok()?
             .filter(|log| log.dir() == context.dir)
