@@ -105,7 +105,9 @@ fn report_unread(
     // Reported because lost commits make the group read records again.
     let _ = directory.coordinator_partitions(OFFSETS_TOPIC);
     let mut damaged = directory.own_partitions(is_read);
+    directory.keep_looks();
     damaged.retain(|partition| !directory.findings_before_start(partition, Offset::ZERO).is_empty());
+    directory.drop_looks();
     if damaged.is_empty() {
         return Ok(None);
     }
