@@ -19,6 +19,8 @@ const PURE: &[(&str, &[&str])] = &[
     (
         "replication",
         &[
+            "replication/first_use.rs",
+            "replication/manager/deferred.rs",
             "replication/manager/mod.rs",
             "replication/manager/removal.rs",
             "replication/state_limits.rs",

@@ -232,7 +232,11 @@ fn a_partition_directory_of_another_topic_is_neither_read_nor_replaced() {
     fs::remove_dir_all(cwd.path("d/t-0")).unwrap();
     run(Command::new("cp").arg("-a").arg(cwd.path("d/u-0")).arg(cwd.path("d/t-0"))).succeeded();
 
-    for line in [&["consume", "t", "-p", "0", "-e"][..], &["tail", "t:0", "-e"], &["produce", "u", "input"]] {
+    for line in [
+        &["consume", "t", "-p", "0", "-e"][..],
+        &["tail", "t:0", "-e"],
+        &["produce", "t", "input", "-p", "0"],
+    ] {
         let output = cwd.klamm(&[line, &["-d", "d"]].concat());
         assert!(output.code == Some(1) && output.out.is_empty(), "{output:?}");
         assert!(output.err.contains("t-0") && output.err.contains(" id "), "{output:?}");
