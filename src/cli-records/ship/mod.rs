@@ -34,6 +34,7 @@ mod shipping;
 mod siblings;
 mod store;
 mod topic;
+mod unsynced;
 mod wildcards;
 
 use std::path::Path;

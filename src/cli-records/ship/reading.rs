@@ -1,5 +1,6 @@
 //! Reads the rest of one file through a parser, and moves its position.
 
+use std::fs::File;
 use std::io::ErrorKind;
 
 use klamm_cli_base::format::input::Resume;
@@ -328,10 +329,8 @@ impl<'a> Reading<'a> {
         Ok(())
     }
 
-    /// A power failure must not take lines from the file that the topic keeps: they would look like a truncation.
-    pub(super) fn sync(&self) {
-        // A file system that cannot sync has nothing to lose.
-        let _ = self.content.file.sync_data();
+    pub(super) fn file(&self) -> &File {
+        &self.content.file
     }
 }
 

@@ -30,6 +30,7 @@ use super::position::Position;
 use super::reading::{Format, ReadError, Reading, give_up};
 use super::store::Stored;
 use super::topic::PositionsTopic;
+use super::unsynced::UnsyncedFiles;
 use super::{LOOKS_MAX, Shipping};
 use crate::read::cursor_file::id_text;
 use crate::read::source::Source;
@@ -61,6 +62,7 @@ struct Shipper<'a> {
     notices: Notices,
     held: HeldFiles,
     waits: Waits,
+    unsynced: UnsyncedFiles,
     /// Whether it has sent what the files had at its start.
     has_caught_up: bool,
     commits: u64,
@@ -100,6 +102,7 @@ pub(crate) fn run<'a>(
         notices: Notices::default(),
         held: HeldFiles::default(),
         waits: Waits::new(Moment::now(&*session.clock)),
+        unsynced: UnsyncedFiles::default(),
         has_caught_up: false,
         commits: 0,
         lingers_until: Duration::ZERO,
@@ -542,7 +545,7 @@ impl<'a> Shipper<'a> {
             if (is_last || self.sender.is_due())
                 && std::mem::replace(&mut synced_bytes, sent_bytes) < sent_bytes
             {
-                reading.sync();
+                self.unsynced.add(reading.file());
             }
             has_more?;
             if self.sender.is_due() && !self.sender.is_over() {
@@ -556,6 +559,7 @@ impl<'a> Shipper<'a> {
 
     /// Commits the records so far with their positions, and begins the next transaction.
     fn commit(&mut self, positions: &mut Positions<'_>) -> Result<(), SendError> {
+        self.unsynced.sync();
         let (marks, producer_id) = self.sender.prepare_commit()?;
         // If every line fails, a flag is probably wrong, and the next run should get the same lines.
         if self.sender.has_only_failures() {
