@@ -39,8 +39,8 @@ const WRITERS: &[(&str, usize, Space)] = &[
     ("storage/cleaner/cleaning/mod.rs", 2, CheckedBy(".make_room(")),
     ("storage/copy_file.rs", 1, CheckedBy(".check_growing(")),
     ("storage/directory/new_logs.rs", 1, CheckedBy("Demand::of(")),
-    ("storage/disk/durable.rs", 1, SMALL),
     ("storage/disk/rewrite.rs", 2, IN_PLACE),
+    ("storage/disk/sync_set.rs", 1, SMALL),
     ("storage/guard/mod.rs", 1, NotNeeded("it passes the writes of the others on")),
     ("storage/index_file.rs", 1, SMALL),
     (

@@ -21,7 +21,7 @@ use klamm_test_support::faulty_disk::{CrashPoint, FaultyDisk, Survival};
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
 
-use super::{Count, panic_text, seeds, survivals};
+use super::{Count, cuts_with, panic_text, seeds, survivals};
 use crate::support::in_process::{Client, batch, idempotent, name_of};
 use crate::support::random::Random;
 
@@ -264,10 +264,11 @@ fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), step: usize, few: u64
     let step = if seeds(0) == 0 { step } else { 1 };
     for moment in moments.iter().skip(random.below(step)).step_by(step) {
         count.moments += 1;
-        for survival in survivals(moment.change + random.next() % 7, seeds(few)) {
+        for (moment, survival) in cuts_with(moment, survivals(moment.change + random.next() % 7, seeds(few)))
+        {
             count.restarts += 1;
             let checked =
-                catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, moment, survival))));
+                catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, &moment, survival))));
             if let Err(broken) = checked.map_err(|panic| panic_text(&*panic)).and_then(|checked| checked) {
                 count.broken.push(format!("{moment:?}, {survival:?}: {broken}"));
             }

@@ -13,7 +13,7 @@ use klamm_test_support::faulty_disk::{CrashPoint, FaultyDisk, Survival};
 use klamm_types::{ManualClock, Uuid};
 use tokio::runtime::Runtime;
 
-use super::{Count, panic_text, seeds, survivals};
+use super::{Count, cuts_with, panic_text, seeds, survivals};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 
@@ -123,10 +123,10 @@ fn metadata_and_its_snapshots_survive_a_power_cut_at_every_call() {
         {
             tried.push(Survival::LastEntry);
         }
-        for survival in tried {
+        for (moment, survival) in cuts_with(moment, tried) {
             count.restarts += 1;
             let checked =
-                catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, moment, survival))));
+                catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, &moment, survival))));
             if let Err(broken) = checked.map_err(|panic| panic_text(&*panic)).and_then(|checked| checked) {
                 count.broken.push(format!("{moment:?}, {survival:?}: {broken}"));
             }

@@ -101,9 +101,13 @@ fn survivals(moment: u64, seeds: u64) -> Vec<Survival> {
 
 /// The [`survivals`] of a moment. Within a round of syncs, every subset of the round takes the place of those that have no seed.
 fn cuts(moment: &CrashPoint, seeds: u64) -> Vec<(CrashPoint, Survival)> {
-    let mut survivals = survivals(moment.change, seeds);
+    cuts_with(moment, survivals(moment.change, seeds))
+}
+
+/// A sample of one survival stays a sample.
+fn cuts_with(moment: &CrashPoint, mut survivals: Vec<Survival>) -> Vec<(CrashPoint, Survival)> {
     let mut cuts = Vec::new();
-    if seeds > 0 && moment.is_within_round() {
+    if survivals.len() > 1 && moment.is_within_round() {
         survivals.retain(|survival| matches!(survival, Survival::Torn(_) | Survival::Seeded(_)));
         cuts.extend(moment.in_every_order().into_iter().map(|order| (order, Survival::Nothing)));
     }
