@@ -128,6 +128,17 @@ impl Decoder {
         !self.files.is_empty() || !self.known.is_empty()
     }
 
+    /// Turns a clone into a copy for another thread, with which it shares nothing that a record writes to.
+    pub(super) fn detach(&mut self, changes: &Changes) {
+        self.share_changes(changes);
+        for file in self.by_file.iter_mut().flatten() {
+            file.detach();
+        }
+        for known in self.known.values_mut().flat_map(HashMap::values_mut).flatten() {
+            *known = Arc::new(known.copy());
+        }
+    }
+
     pub(super) fn share_changes(&mut self, changes: &Changes) {
         self.payloads.changes = changes.clone();
     }
@@ -252,7 +263,7 @@ impl Decoder {
         let part = match self.payloads.registered(&schema, payload) {
             Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => return Ok(None),
             Err(_) if self.may_be_other_data(topic, side) => return Ok(None),
-            Err(error) if matches!(schema.parsed, Parsed::Protobuf(_)) => {
+            Err(error) if matches!(*schema.parsed, Parsed::Protobuf(_)) => {
                 let lenient = self.payloads.registered(&schema, payload.leniently()).ok();
                 lenient.or_else(|| self.payloads.without_indexes(&schema, payload)).ok_or(Misfit(error))?
             }
@@ -321,7 +332,7 @@ impl Decoder {
         let subject = side.subject(topic);
         let schema = match self.runtime.block_on(registry.of_record(id, &subject)) {
             Ok(response) => Some(Arc::new(Known {
-                parsed: self.runtime.block_on(registry.parsed(&response))?,
+                parsed: Arc::new(self.runtime.block_on(registry.parsed(&response))?),
                 name: format!("schema {id} of {subject}"),
                 is_legacy: response["legacy"] == true,
                 has_warned: AtomicBool::new(false),

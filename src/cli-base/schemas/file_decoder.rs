@@ -54,6 +54,10 @@ impl FileDecoder {
         })
     }
 
+    pub(super) fn detach(&mut self) {
+        self.file = self.file.copy();
+    }
+
     pub(super) fn is_of_format(&self) -> bool {
         self.file.source.is_some()
     }

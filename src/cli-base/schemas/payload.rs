@@ -26,7 +26,7 @@ pub(super) struct PayloadDecoder {
 
 /// A registered schema, as one topic's keys or values use it.
 pub(super) struct Known {
-    pub(super) parsed: Parsed,
+    pub(super) parsed: Arc<Parsed>,
     /// The id and the subject, for messages.
     pub(super) name: String,
     /// Whether the registry says that an earlier version of klamm may have stored it.
@@ -63,6 +63,19 @@ pub(super) struct Part {
     pub(super) unknown_type: Option<String>,
 }
 
+impl Known {
+    /// See [`SchemaFile::copy`](super::SchemaFile::copy).
+    pub(super) fn copy(&self) -> Self {
+        Self {
+            parsed: Arc::clone(&self.parsed),
+            name: self.name.clone(),
+            is_legacy: self.is_legacy,
+            has_warned: self.has_warned.load(Ordering::Relaxed).into(),
+            type_names: TypeNames::default(),
+        }
+    }
+}
+
 impl<'a> Payload<'a> {
     pub(super) fn new(side: Side, indexes: Option<&'a [u8]>, data: &'a [u8]) -> Self {
         Self { indexes, data, side, is_lenient: false }
@@ -76,7 +89,7 @@ impl<'a> Payload<'a> {
 impl PayloadDecoder {
     pub(super) fn registered(&self, schema: &Known, payload: Payload<'_>) -> anyhow::Result<Part> {
         let Payload { data, side, .. } = payload;
-        let json = match &schema.parsed {
+        let json = match &*schema.parsed {
             Parsed::Avro(document) => {
                 let read =
                     |is_legacy| self.avro(document, data, side, is_legacy).map_err(anyhow::Error::from);
@@ -179,7 +192,7 @@ impl PayloadDecoder {
 
     /// Reads Protobuf data that follows its schema ID without indexes. Its writers take the first message by default.
     pub(super) fn without_indexes(&self, schema: &Known, payload: Payload<'_>) -> Option<Part> {
-        let (Parsed::Protobuf(document), None) = (&schema.parsed, payload.indexes) else { return None };
+        let (Parsed::Protobuf(document), None) = (&*schema.parsed, payload.indexes) else { return None };
         let message = document.message(&[0])?;
         let part = self.exact_message(message, payload).ok()?;
         if document.message(&[1]).is_some()

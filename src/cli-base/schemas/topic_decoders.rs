@@ -111,7 +111,7 @@ impl TopicDecoders {
         let mut copy =
             Self { formats: Arc::new(self.formats.copy()), changes: Changes::of_copy(), ..self.clone() };
         for decoder in copy.by_format.values_mut().chain([&mut copy.plain]) {
-            decoder.share_changes(&copy.changes);
+            decoder.detach(&copy.changes);
         }
         copy
     }

@@ -274,7 +274,7 @@ fn a_cut_shortens_headers_keys_and_topics_before_the_message() {
         let view = &mut View {
             long_values: LongValues::Cut(columns),
             shows_topic: true,
-            key_columns: KEY_COLUMNS_MAX,
+            widths: Widths { key: KEY_COLUMNS_MAX, ..Widths::default() },
             ..view(ColorChoice::Always)
         };
         let record =

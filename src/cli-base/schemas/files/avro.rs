@@ -21,6 +21,14 @@ pub(in crate::schemas) struct AvroType {
 }
 
 impl AvroType {
+    pub(super) fn copy(&self) -> Self {
+        Self {
+            document: self.document.clone(),
+            names: TypeNames::default(),
+            fingerprint: self.fingerprint.clone(),
+        }
+    }
+
     pub(in crate::schemas) fn fingerprint(&self) -> u64 {
         *self.fingerprint.get_or_init(|| fingerprint(&self.document))
     }

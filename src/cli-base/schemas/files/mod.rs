@@ -61,6 +61,17 @@ impl SchemaFile {
         Ok(Self { source: Some(Arc::new(source.clone())), ..file })
     }
 
+    /// For another thread. Each record takes references to its type and its name, and threads would contend for their counts.
+    pub(super) fn copy(&self) -> Self {
+        let content = match &self.content {
+            Content::Number(number) => Content::Number(*number),
+            Content::Avro(avro) => Content::Avro(Arc::new(avro.copy())),
+            Content::Message(chosen) => Content::Message(Arc::new(chosen.copy())),
+            Content::Messages(messages) => Content::Messages(Arc::new(messages.copy())),
+        };
+        Self { content, name: Arc::from(&*self.name), source: self.source.clone() }
+    }
+
     /// See [`worded_for`].
     pub(super) fn worded(&self, text: String) -> String {
         worded_for(self.source.as_deref(), text)

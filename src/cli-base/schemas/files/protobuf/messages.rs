@@ -26,8 +26,8 @@ pub(in crate::schemas) struct MessageType {
 
 /// Files with several messages, none of which the user has chosen.
 pub(in crate::schemas) struct Messages {
-    gathered: Gathered,
-    choices: Choices,
+    gathered: Arc<Gathered>,
+    choices: Arc<Choices>,
     /// The file in which positions count. Among several, a position could be in any.
     only_file: Option<usize>,
     /// Asks the user to choose.
@@ -43,6 +43,15 @@ fn is_name_of(name: &str, full_name: &str) -> bool {
 }
 
 impl MessageType {
+    pub(in crate::schemas) fn copy(&self) -> Self {
+        Self {
+            document: self.document.clone(),
+            indexes: self.indexes.clone(),
+            rank: self.rank,
+            name: Arc::from(&*self.name),
+        }
+    }
+
     pub(in crate::schemas) fn message(&self) -> anyhow::Result<Message<'_>> {
         self.document.message(&self.indexes).context("the Protobuf schema has no message")
     }
@@ -67,7 +76,26 @@ impl Messages {
             [only] if gathered.is_complete => Some(only),
             _ => None,
         };
-        Self { gathered, choices, only_file, refusal, linked: Mutex::default() }
+        Self {
+            gathered: Arc::new(gathered),
+            choices: Arc::new(choices),
+            only_file,
+            refusal,
+            linked: Mutex::default(),
+        }
+    }
+
+    pub(in crate::schemas) fn copy(&self) -> Self {
+        let linked = self.linked.lock();
+        Self {
+            gathered: Arc::clone(&self.gathered),
+            choices: Arc::clone(&self.choices),
+            only_file: self.only_file,
+            refusal: self.refusal.clone(),
+            linked: Mutex::new(
+                linked.iter().map(|(claim, chosen)| (claim.clone(), Arc::new(chosen.copy()))).collect(),
+            ),
+        }
     }
 
     /// The usage error for work that needs one message.
