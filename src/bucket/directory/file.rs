@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_storage::disk::{DiskFile, Mapped, Presence, ReadFile, Region};
+use klamm_storage::disk::{DiskFile, Presence, ReadFile};
 
 use super::content::{Piece, Source};
 use super::{BucketDirectory, Folder, Node};
@@ -46,15 +46,6 @@ pub(super) struct OpenFile {
 }
 
 impl OpenFile {
-    /// Fails at the end of the file.
-    pub(super) fn read_exact(&self, position: u64, len: usize) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; len];
-        if self.read_at(&mut bytes, position)? < len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(bytes)
-    }
-
     fn read_piece(&self, piece: &Piece, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let from = piece.position + (position - piece.start);
         let count = buffer.len().min(usize::try_from(piece.end() - position).unwrap_or(usize::MAX));
@@ -131,13 +122,5 @@ impl DiskFile for OpenFile {
     /// Only publishing makes anything durable.
     fn sync(&self) -> io::Result<()> {
         Ok(())
-    }
-
-    fn map(&self, len: usize) -> io::Result<Mapped> {
-        self.read_exact(0, len).map(Mapped::Bytes)
-    }
-
-    fn region(&self, position: u64, len: usize) -> io::Result<Region> {
-        Ok(Region::Bytes(self.read_exact(position, len)?.into()))
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_storage::disk::ReadFile as _;
+use klamm_storage::disk::{ReadFile as _, read_range};
 
 use super::file::OpenFile;
 use super::{BucketDirectory, Folder};
@@ -53,7 +53,7 @@ impl<'d> Uploads<'d> {
 
     /// Most files that a run writes again, such as checkpoints, are as before.
     fn other_file(&mut self, file: &OpenFile, modified_ms: i64) -> io::Result<File> {
-        let bytes = Bytes::from(file.read_exact(0, file.len()? as usize)?);
+        let bytes = Bytes::from(read_range(file, 0, file.len()? as usize)?);
         let before = file.folder.published.lock().get(&file.name).cloned();
         let is_same = |before: &File| match before.objects.as_slice() {
             [] => before.base64 == bytes,
@@ -132,12 +132,12 @@ fn kept_of(sizes: &[u64]) -> usize {
 /// The batches from `position` on that fit into an object, or the first alone, with the position of the last among them.
 fn read_batches(file: &OpenFile, position: u64, len: u64) -> io::Result<(Vec<u8>, usize)> {
     let left = usize::try_from(len - position).unwrap_or(usize::MAX);
-    let mut bytes = file.read_exact(position, left.min(OBJECT_BYTES))?;
+    let mut bytes = read_range(file, position, left.min(OBJECT_BYTES))?;
     let (mut last, mut end) = (0, 0);
     while let Some(length) = bytes.get(end + 8..).and_then(|rest| rest.first_chunk()) {
         let next = end + BATCH_PREFIX_BYTES + u32::from_be_bytes(*length) as usize;
         if next > bytes.len() && end == 0 {
-            return Ok((file.read_exact(position, next.min(left))?, 0));
+            return Ok((read_range(file, position, next.min(left))?, 0));
         } else if next > bytes.len() {
             break;
         }

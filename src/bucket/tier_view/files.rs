@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use klamm_storage::disk::{
-    Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
-    ReadFile, Region,
+    Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, ReadFile,
 };
 use klamm_storage::log_files::parse_file_name;
 use klamm_storage::source::{InMemory, SegmentSource as _};
@@ -144,17 +143,6 @@ impl Disk for TierFiles {
 #[derive(Debug)]
 struct ReadOnlyFile(Arc<dyn ReadFile>);
 
-impl ReadOnlyFile {
-    fn bytes(&self, position: u64, len: usize) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; len];
-        if self.0.read_at(&mut bytes, position)? < len {
-            Err(ErrorKind::UnexpectedEof.into())
-        } else {
-            Ok(bytes)
-        }
-    }
-}
-
 impl ReadFile for ReadOnlyFile {
     fn len(&self) -> io::Result<u64> {
         self.0.len()
@@ -180,13 +168,5 @@ impl DiskFile for ReadOnlyFile {
 
     fn sync(&self) -> io::Result<()> {
         Ok(())
-    }
-
-    fn map(&self, len: usize) -> io::Result<Mapped> {
-        self.bytes(0, len).map(Mapped::Bytes)
-    }
-
-    fn region(&self, position: u64, len: usize) -> io::Result<Region> {
-        Ok(Region::Bytes(self.bytes(position, len)?.into()))
     }
 }

@@ -73,7 +73,7 @@ pub use privacy::denied_classes;
 pub use private_dirs::{OthersAccess, close_to_others, create_log_dir, make_dir_private};
 pub use read_only::{are_writes_forbidden, forbid_writes};
 use reads::read_page_cache;
-pub use region::Region;
+pub use region::{Region, read_range};
 pub(crate) use rewrite::Rewriter;
 use rustix::fs::{Advice, AtFlags, FileType, OFlags, StatxFlags, fadvise, statx};
 use rustix::io::Errno;
@@ -312,10 +312,14 @@ pub trait DiskFile: ReadFile {
     fn is_held(&self) -> bool {
         false
     }
-    /// Maps the first `len` bytes read-only. The file must not be truncated while the map exists.
-    fn map(&self, len: usize) -> io::Result<Mapped>;
+    /// Maps the first `len` bytes read-only. The file must not be truncated while the map exists; the default is a copy.
+    fn map(&self, len: usize) -> io::Result<Mapped> {
+        read_range(self, 0, len).map(Mapped::Bytes)
+    }
     /// A range of the file that stays readable after the file is renamed, removed or closed here.
-    fn region(&self, position: u64, len: usize) -> io::Result<Region>;
+    fn region(&self, position: u64, len: usize) -> io::Result<Region> {
+        Ok(Region::Bytes(read_range(self, position, len)?.into()))
+    }
 }
 
 /// What has the owner and the mode of a file.

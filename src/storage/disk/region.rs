@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{SharedFile, read_page_cache};
+use super::{ReadFile, SharedFile, read_page_cache};
 
 /// Stays readable without any lock until it is dropped.
 #[derive(Debug, Clone)]
@@ -18,6 +18,15 @@ pub enum Region {
         len: usize,
     },
     Bytes(Bytes),
+}
+
+/// Fails at the end of the file.
+pub fn read_range(file: &(impl ReadFile + ?Sized), position: u64, len: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; len];
+    if file.read_at(&mut bytes, position)? < len {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(bytes)
 }
 
 impl Region {

@@ -18,8 +18,8 @@ use super::redo::Redo;
 use super::scan::salt_of;
 use crate::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use crate::disk::{
-    Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
-    Permissions, ReadFile, Region,
+    Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Permissions,
+    ReadFile,
 };
 use crate::log_files::{Suffix, parse_file_name};
 
@@ -179,16 +179,6 @@ struct PatchedFile {
     patch: Arc<Patch>,
 }
 
-impl PatchedFile {
-    fn bytes_at(&self, position: u64, len: usize) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; len];
-        if self.read_at(&mut bytes, position)? < len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(bytes)
-    }
-}
-
 impl ReadFile for PatchedFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.patch.len(self.host.len()?))
@@ -231,14 +221,6 @@ impl DiskFile for PatchedFile {
 
     fn permissions(&self) -> io::Result<Option<Permissions>> {
         self.host.permissions()
-    }
-
-    fn map(&self, len: usize) -> io::Result<Mapped> {
-        self.bytes_at(0, len).map(Mapped::Bytes)
-    }
-
-    fn region(&self, position: u64, len: usize) -> io::Result<Region> {
-        Ok(Region::Bytes(self.bytes_at(position, len)?.into()))
     }
 }
 

@@ -11,7 +11,7 @@ use klamm_types::{Clock as _, SystemClock};
 use parking_lot::Mutex;
 use tempfile::SpooledTempFile;
 
-use crate::disk::{DiskFile, FileStat, Mapped, ReadFile, Region};
+use crate::disk::{DiskFile, FileStat, ReadFile};
 
 /// Further bytes go to a temporary file without a name. A recovery may save most of a segment that it cuts.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -95,16 +95,6 @@ pub(super) struct OverlayFile {
     pub(super) written: Arc<Written>,
 }
 
-impl OverlayFile {
-    fn bytes_at(&self, position: u64, len: usize) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; len];
-        if self.read_at(&mut bytes, position)? < len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(bytes)
-    }
-}
-
 fn at_most(buffer: &mut [u8], len: u64) -> &mut [u8] {
     let len = len.min(buffer.len() as u64) as usize;
     &mut buffer[..len]
@@ -134,6 +124,7 @@ impl ReadFile for OverlayFile {
     }
 }
 
+/// Its maps must be copies, because without the directory's lock the original may be truncated at any time.
 impl DiskFile for OverlayFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let extent = self.written.append(pieces)?;
@@ -158,14 +149,5 @@ impl DiskFile for OverlayFile {
 
     fn sync(&self) -> io::Result<()> {
         Ok(())
-    }
-
-    /// A copy, because without the directory's lock the original may be truncated at any time.
-    fn map(&self, len: usize) -> io::Result<Mapped> {
-        self.bytes_at(0, len).map(Mapped::Bytes)
-    }
-
-    fn region(&self, position: u64, len: usize) -> io::Result<Region> {
-        Ok(Region::Bytes(self.bytes_at(position, len)?.into()))
     }
 }
