@@ -1,6 +1,9 @@
 """Backups in a bucket, on SeaweedFS and Azurite. kcat, rclone and kafka-dump-log judge what klamm writes and reads.
 
 The source is Apache Kafka with a compacted, a trimmed and a transactional topic, and a group. The kills have klamm as their source.
+
+A following backup is killed 200 times, or 10 in a sample. A proxy before the store answers 503 and cuts bodies. The servers and rclone
+come from conda-forge, by micromamba, and from npm.
 """
 
 import contextlib

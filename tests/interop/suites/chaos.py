@@ -2,14 +2,44 @@
 clients work. Nothing that was acknowledged with acks=all is lost, doubled or out of order; readers see one log; commits never
 go back; transactions are seen whole or not at all; in the end all replicas hold the same bytes, and `klamm verify` finds nothing.
 
-After each fault of the first case, all work must complete: see `convergence`. The same holds for those of `long_faults`, of which a
-sample has two.
+`--only` selects a case:
 
-It also holds when all nodes lose power and one its disk. `site_failures` has what holds with --no-sync. A sample has one of the two.
+    every kind   The faults of `storms`. After each, all work must complete: see `convergence`. A sample includes a power failure.
+    bounces      Restarts while 20 partitions move.
+    durable      Power failures of all nodes, half of them with a lost disk. A sample has this case or the next.
+    saved        The same with --no-sync: see `site_failures`. The most complete replica must lead, and a record that any replica
+                 kept must be served or in a .kept file.
+    mixed        Some nodes run Apache Kafka, and a killed node's program may be replaced. Only klamm's nodes lose power. A sample
+                 leaves it out.
 
-The same holds where some nodes run Apache Kafka, and a node's program is replaced as a further kind of fault. A sample leaves that out.
+The other cases are those of `long_faults`, of which a sample has two.
 
-Each kind of fault (`storms`) must take effect, except in a sample. The plan of faults follows from a seed, which is printed.
+- `history` and `transacted` check what the clients saw. A compacted topic with a segment each second must end with the last value of
+  each key. `replicas` compares the files with a parser of its own, once all replicas have reached the same offset.
+- A member of a group must have printed every record below an offset that the group has committed. It must not end by itself, and must
+  exit with 0 when it is told to leave.
+- A fault counts when it takes effect: a killed node was serving, an isolated one left an ISR, a segment lost bytes. A kind without an
+  effect is repeated up to four times, and then fails the run, except in a sample. A partition must move, and the cleaner must remove
+  a record.
+
+For power failures, a preloaded library notes each file's length at every sync, and can hold the syncs of segments. After the kill,
+none, some or all of the rest is cut off or zeroed. Segments and journals can also lose single blocks and keep later ones, and an
+overwritten block of a journal can return to an earlier content. Names, truncations and other overwritten bytes always survive.
+
+The checks accept:
+
+- A duplicate under a new producer epoch, if librdkafka had several requests in flight, and the first copy was not acknowledged. The
+  limit is 2 % of the records, or 1,000.
+- A fatal error of a producer, if its transaction had timed out, if librdkafka aborted one in which nothing was written yet, or if
+  Apache Kafka has logged that it rejected the retry of a batch that it had.
+- A lost record of a committed transaction, if its acknowledgment has the offset of an aborted record for which librdkafka got no
+  answer. librdkafka 2.16 reuses that sequence number, and loses the record on Apache Kafka too.
+- A member that exits with 1 when it leaves between two faults, if its only error is that its last commit has failed.
+- A client that does not end, if its stacks show that librdkafka waits for its own threads.
+- Damage that `verify` finds, if it is in a -stray folder, which no recovery mends.
+- A stale committed offset from a replaced coordinator, if no earlier answer was higher, and the last answer has all commits.
+
+The plan of faults follows from a seed, which is printed.
 
     SEED=7                the plan of an earlier run
     CHAOS_FAULTS=100      faults of the first case (38, or 9 in a sample), of each site (10, or 2), and of the mixed cluster (100)

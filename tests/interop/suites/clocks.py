@@ -1,4 +1,7 @@
-"""Single long pauses and wrong clocks, with libfaketime and the default expiries."""
+"""Single long pauses and wrong clocks, with libfaketime and the default expiries.
+
+The monotonic clock and the times of klamm's files stay real.
+"""
 
 import json
 import signal

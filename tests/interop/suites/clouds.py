@@ -1,4 +1,7 @@
-"""MinIO and Azurite behind a proxy that answers as the clouds are documented to. The source is klamm, and nothing leaves loopback."""
+"""MinIO and Azurite behind a proxy that answers as the clouds are documented to. The source is klamm, and nothing leaves loopback.
+
+One case recovers a deleted backup from a locked bucket.
+"""
 
 import base64
 import contextlib

@@ -3,7 +3,8 @@
 Kafka writes a log with its cleaner off: keys, tombstones, idempotent producers, transactions that commit and abort, every
 codec. Copies of its directory are cleaned by Kafka and by klamm; then each reads what the other has cleaned.
 
-In a replicated log, klamm also retains the first batch of each leader epoch. A returning replica needs that, and Kafka must read it."""
+In a replicated log, klamm also retains the first batch of each leader epoch. A replica that returns with an uncommitted record
+needs that, and Kafka must recover, serve and fetch such a log."""
 
 import contextlib
 import json

@@ -1,4 +1,7 @@
-"""Presses Tab in bash, zsh and fish, each on a terminal of its own, and looks at what the line has become."""
+"""Presses Tab in bash, zsh and fish, each on a terminal of its own, and looks at what the line has become.
+
+The cases are paths, names, and flags after the arguments of every command.
+"""
 
 import contextlib
 import os

@@ -2,6 +2,8 @@
 
 klamm must select the records that jq selects, and count those on which jq fails first, unless they lack a string of the condition.
 The generator leaves out what docs/reference/conditions.md lists as different.
+
+jq 1.8 comes from conda-forge, by micromamba.
 """
 
 import json

@@ -1,5 +1,8 @@
 """kill -9 of a following backup, a mirror, a restore, and nodes of the source and target clusters, while librdkafka writes with and
-without transactions: in the end every copy equals the source, and has each acknowledged record at its offset."""
+without transactions: in the end every copy equals the source, and has each acknowledged record at its offset.
+
+A run has 200 kills, or 12 in a sample.
+"""
 
 import os
 import random

@@ -1,7 +1,11 @@
 """The Debian package, the manual's units and the compose file under real systemd and Docker, in a virtual machine.
 
 Commands and units are taken from the pages. Each of the three groups of cases has a new machine, and a case builds on those before
-it; `--only service:`, `--only hosts:` and `--only compose:` select a group. Needs root and x86-64."""
+it; `--only service:`, `--only hosts:` and `--only compose:` select a group. Needs root and x86-64.
+
+The machine is Debian under qemu, without a network card. The cases include upgrades from the last release, reboots and power cuts. A
+sample leaves the suite out.
+"""
 
 import contextlib
 import json

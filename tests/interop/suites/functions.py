@@ -1,4 +1,7 @@
-"""Every function of klamm's queries against jq 1.8, by the table in functions.jq."""
+"""Every function of klamm's queries against jq 1.8, by the table in functions.jq.
+
+A unit test of `query` fails if a function has no row.
+"""
 
 import json
 import subprocess

@@ -1,7 +1,27 @@
 """The guide for Kubernetes on real Kubernetes, under a load that counts acknowledged records.
 
 Commands are taken from the page. The groups of cases run side by side, each in a namespace, and a case builds on those before it;
-`--only scaling:` selects a group. Needs root, x86-64 and cgroups of version 1."""
+together they take about a quarter of an hour on two cores. `--only` selects a group:
+
+    rollouts:   two rollouts at once, an image that a machine lacks, and two deleted pods, all with an election every ten seconds
+    scaling:    up to five pods, a rollout, down by mistake, and down by the guide
+    upgrade:    from the manifest, image and guide of the last release; then a memory limit, a new Secret and a lost volume
+    volumes:    larger claims, the backup job, and deleting all pods
+    machines:   pods that start minutes apart, drains, and dead machines with a local and a network volume
+    outages:    the limit of the stop hook, a node without the quorum, a wrong authority, and an offline partition
+
+librdkafka writes to ten partitions with acks=all, and each record must be stored once, where it was acknowledged. No partition may go
+without an acknowledgement for more than 6 seconds. The limit is 15 for a dead machine, with a `socket.timeout.ms` of 5 seconds. Where
+the quorum is stopped, it is 60, or 120 if the test keeps it stopped for a while.
+
+Kubernetes 1.34.3 comes from conda-forge, and runs with Debian's containerd, under the restricted level of pod security. Each machine is
+a kubelet in nested namespaces. Pods and clients have different CoreDNS servers, which cache for 30 seconds. There is no kube-proxy,
+registry, network policy or storage driver: no volume really grows, and a network volume is a directory that all machines share.
+
+The cluster has its own namespaces and child cgroups, and no route out. Only its folder and its network's settings are writable.
+`drivers/sandbox.py` removes it, also after the test is killed.
+
+Needs root, x86-64 and cgroups of version 1, and is skipped otherwise. A sample leaves it out."""
 
 import contextlib
 import json

@@ -1,5 +1,10 @@
 """The manifests in an imitation of Kubernetes: they are valid, and no acknowledged record is lost when only the probe holds back a
-rollout. The suite `kubectl` runs them on the real thing."""
+rollout. The suite `kubectl` runs them on the real thing.
+
+They are validated against Kubernetes' schemas. As root, the pods are imitated in namespaces, and replaced under load with reused
+addresses, stale names, empty volumes and slow links. Only the cases of a second rollout run the stop hook. A sample runs one rollout,
+and no schemas.
+"""
 
 import base64
 import contextlib

@@ -1,4 +1,5 @@
-"""What a terminal shows of the lines of real logging libraries.
+"""What a terminal shows of the lines of real logging libraries: zap, slog, logrus, zerolog, pino, Logstash's encoder, three ECS
+formatters, python-json-logger and structlog.
 
 Each driver logs "started" with a port, warns of a "slow query" with a table, and fails with "no route" and the error "refused".
 """

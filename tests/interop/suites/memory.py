@@ -2,7 +2,10 @@
 
 A case fails if a node is killed, or if its heap and its socket buffers together exceed the limit, as they may under version 1.
 It also fails if a round of the light client takes more than 30 seconds.
-MEMORY_MIB sets another limit, and MEMORY_FACTOR multiplies the connections that are not those of a client library."""
+MEMORY_MIB sets another limit, and MEMORY_FACTOR multiplies the connections that are not those of a client library.
+
+The cases have one node or three. A sample runs two of them. Without a cgroup, the suite is skipped.
+"""
 
 import base64
 import contextlib

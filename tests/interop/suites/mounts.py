@@ -1,6 +1,8 @@
 """Log directories on the file systems of containers and shared folders. Each case mounts its own, in namespaces of its own.
 
-It needs root, /dev/fuse and a loop device."""
+They are overlayfs, bindfs, exFAT and ramfs. Readers also run as process 1.
+
+It needs root, /dev/fuse and a loop device, so a sample leaves it out."""
 
 import os
 import shutil

@@ -1,7 +1,8 @@
-"""klamm's commands against the oldest Kafka that they support, which runs with ZooKeeper.
+"""klamm's commands against the oldest Kafka that they support, 2.4.1, which runs with ZooKeeper.
 
-Each command works, or refuses at its start because the broker is too old. Those that keep running outlast a restart of the broker.
-A sample runs some commands and the restart, but no second broker.
+Each command of `request_faults` works, or refuses at its start because the broker is too old. Readers, writers, a backup, a mirror and
+`reassign` outlast a restart of the broker, during which a log is truncated.
+A sample runs six commands and the restart, but no second broker.
 """
 
 from collections.abc import Callable

@@ -1,6 +1,9 @@
 """The binary of the tarball runs the examples of the README and of some guides on glibc 2.17, for x86-64 and AArch64.
 
-The processor that this machine lacks is emulated by qemu-user, and its binary is cross-compiled."""
+The processor that this machine lacks is emulated by qemu-user, and its binary is cross-compiled.
+
+A sample leaves the suite out.
+"""
 
 import os
 import platform

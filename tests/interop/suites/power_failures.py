@@ -1,7 +1,8 @@
 """Power failures of real ext4 and XFS directly after an answer, on one node and on three at once, with default settings.
 
 Each file system is on a loop device, and is shut down without a flush. Every command must then see every acknowledged record before a
-broker has started, and change no file. A case fails unless the segments alone lack some. drivers/power_clients.py has the clients.
+broker has started, and change no file; the records must also be there after a start. A case fails unless the segments alone lack some.
+A stale journal must change nothing after Apache Kafka. drivers/power_clients.py has the clients.
 
 It needs root and loop devices. A sample has one case on one node, and one on three or with Apache Kafka."""
 

@@ -1,4 +1,8 @@
-"""The logs of real programs: Python, Node and Java while they shut down, nginx and PostgreSQL in other zones, and Logback."""
+"""The logs of real programs: Python, Node and Java while they shut down, nginx and PostgreSQL in other zones, and Logback.
+
+A program that logs into a pipe is compared with the same program that logs into a file. Logback is stopped or killed in a compression
+while its files are shipped. Apache Kafka gets lines that it rejects.
+"""
 
 import http.client
 import os

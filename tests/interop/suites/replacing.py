@@ -2,7 +2,8 @@
 every kind work (mixed_load.py). Nothing that was acknowledged is lost, doubled or out of order, the replicas are equal, and Kafka
 logs no metadata fault. In every mixed state admin requests work, and the two programs take turns as quorum leader and coordinators.
 
-The combinations cover every pair of values; a sample runs one with combined nodes. The same steps upgrade the last release of klamm.
+Six combinations cover every pair of Kafka's release (4.4 or 3.9), kind of voters, controller placement and security; a sample runs one
+with combined nodes. The same steps upgrade the last release of klamm, and go back.
 
     SEED=7                the order of the nodes in an earlier run
     KLAMM_RELEASED=FILE   the binary of the last release; without it, it is built once from this repository's history

@@ -1,11 +1,45 @@
 """Fails each request of each command, through a proxy between the command and the broker.
 
-- After a fault that Kafka's Java client outlasts, the command finishes with the right result.
+Each command runs once to learn its requests, and then once for each fault of each request.
+
+- After a fault that Kafka's Java client outlasts, the command finishes with the right result. `proxied/errors.py` names the Java
+  class of each error.
 - Exit code 0 means that the result is right and whole. Any other says truly what is stored, or that this is unknown, and why.
+  `proxied/wording.py` has the patterns for messages.
 - No command waits over 30 seconds for a broker's answer without a message.
 
 A case is named `COMMAND / REQUEST / FAULT / NUMBER`, where the number counts the command's requests of that kind. If each word of
 `--only` begins with a command's whole name and ` /`, the other commands are not even run without a fault.
+
+    tests/interop/run request_faults --only 'consume -e / Fetch /'
+    tests/interop/run request_faults --target kafka --only '/ EndTxn / * after applying'
+
+The faults, and the requests that get them:
+
+- A dropped request or reply, empty and throttled fetches, metadata without brokers, and REBOOTSTRAP_REQUIRED: the first six of a kind,
+  and the last.
+- Each error of `proxied/errors.py`, also after the broker has applied the request, where Kafka can do that: the first and the last of
+  a kind. A sample has 11 commands, with up to 12 cases of this item or the previous one.
+- `at random`, up to six of those in one run: any, except those of admin commands. A sample has one for each such command.
+- `outage`, 12 seconds without a broker: each kind, once the manual promises that the command waits, and otherwise the last. A sample
+  has one for each command.
+- `never answered` and `always …`, until the command prints a message: those in `proxied/waits.py`. A sample has one.
+- `story /` has fenced commits, forgotten producers and restarted static members. A sample has all.
+- `idle /` has no fault, and the command must wait in silence. A sample has none.
+
+kcat and single requests check the result, directly at the broker. Kafka's own classes encode those requests and the proxy's answers.
+klamm's private requests can only be dropped. If a fault takes no effect, the case is repeated with earlier requests, and then
+reported as skipped.
+
+The checks accept:
+
+- A record that `consume -g` prints twice, if the member may have lost its partitions.
+- A last commit that fails, if the member's session has ended during the fault.
+- A job that `work` runs twice. It may also exit with 1 for acknowledgements that were lost with its session.
+- A part of the work or of a description that is left out, if the broker denied it. A copy or `work` must then warn.
+- A partition that is no longer followed, if the error is final and reported, and the command is no group's member.
+- Offsets that are passed, if the broker keeps withholding their records, and a warning says that they are skipped.
+- A mirrored group with the source's previous offsets, if the mirror has reported an error, and was then stopped without a wait.
 """
 
 import os

@@ -1,4 +1,7 @@
-"""What a node does about a disk that stalls, and about files that nobody uses."""
+"""What a node does about a disk that stalls, and about files that nobody uses.
+
+A preloaded library stalls a write, and idle logs must close their files.
+"""
 
 import contextlib
 import os

@@ -1,5 +1,5 @@
-"""Copies and rewrites that do not fit on their disk: on tmpfs, ext4 and XFS, under a Btrfs quota, and in a cluster. A sample
-uses only tmpfs.
+"""Copies and rewrites that do not fit on their disk: compaction, moves, recovery and a second fetch of a log. They run on tmpfs, ext4
+and XFS, under a Btrfs quota, and on three nodes. A sample uses only tmpfs.
 
 It needs root, and the whole run a loop device."""
 

@@ -1,4 +1,7 @@
-"""What `reassign` says of slow and stalled moves, and other commands of a full disk, on three nodes of klamm or Apache Kafka."""
+"""What `reassign` says of slow and stalled moves, and other commands of a full disk, on three nodes of klamm or Apache Kafka.
+
+The cases are a healthy throttled move, a throttle below the inflow, and, as root, a move that fills a disk.
+"""
 
 import base64
 import json

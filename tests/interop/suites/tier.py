@@ -1,7 +1,7 @@
 """Tiered storage on SeaweedFS. One script gets the same answers from klamm and from Apache Kafka with its LocalTieredStorage, and a
 lost cluster is rebuilt as the manual says. The script does not ask for the greatest timestamp, which Kafka seeks only on its disk.
 
-A sample leaves out the faults of `chaos` with a tier, whose variables apply; CHAOS_FAULTS is 100 here.
+`chaos` also runs with a tier, whose server is killed too. Its variables apply, but CHAOS_FAULTS is 100. A sample leaves that out.
 """
 
 import functools

@@ -1,4 +1,5 @@
 """The generated histories of searches by time (tests/it/model/times) in which Apache Kafka takes a turn on the directory.
+A run has 12 histories, or 3 in a sample.
 
 Environment: KLAMM_MODEL_EARLIER: the binary of an earlier release, which then takes turns too."""
 

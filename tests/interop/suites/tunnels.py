@@ -1,4 +1,7 @@
-"""Commands reach brokers and a registry through a real `ssh -L` on loopback. The brokers advertise names that do not resolve."""
+"""Commands reach brokers and a registry through a real `ssh -L` on loopback. The brokers advertise names that do not resolve.
+
+The brokers are klamm and Apache Kafka. Three nodes with TLS are reached through three forwarded ports.
+"""
 
 import contextlib
 import json

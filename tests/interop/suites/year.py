@@ -1,7 +1,14 @@
-"""The set-ups of `setups.py` through 400 days in seeded steps, with quiet weeks, suspended processes and one wrong clock.
+"""The set-ups of `setups.py` through 400 days with libfaketime: a program's pipe, shippers, `backup --keep`, daily and running groups
+of both protocols, a queue and a mirror.
 
-Each line arrives once, or klamm says why not, and stays for its retention. Sizes on disk and the cost of a command level off.
-SEED repeats a run that is not a sample.
+The seeded steps are one to seven days long, and include quiet weeks, two suspensions of more than a week, and one wrong clock. Expiries
+keep their defaults, but brokers check them more often. The monotonic clock and the times of klamm's files stay real.
+
+- Each line arrives once, as seen by kcat or in a plain file. After more than a week without a run, a warning excuses a repetition.
+- A line stays for the topic's retention, and in a backup for `--keep`.
+- The files and bytes of each log, the transactional IDs, and the bytes that a command reads level off.
+
+A sample runs two set-ups. SEED repeats a run that is not a sample.
 """
 
 import os

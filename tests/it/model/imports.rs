@@ -1,5 +1,7 @@
 //! Histories of a log with headers and stack traces that is rotated, compressed and imported. Each import has every line, with
 //! the time of the dated line before it, or else with that of the first dated line.
+//!
+//! The log is imported as files, through a pipe, and with a shipper.
 
 use proptest::prelude::*;
 use proptest::sample::select;

@@ -1,4 +1,5 @@
-//! After an unclean stop, recovery, `verify`, the readers and a repair agree on where an only replica ends.
+//! Cuts the end of a killed node's log, below and above its checkpoints. Recovery, `verify`, the readers, the shipper and a repair
+//! must agree on where an only replica ends.
 
 use super::binary;
 use super::shell::Shell;

@@ -1,5 +1,25 @@
 //! Generated histories of what users do, run with the real binary on real directories. After each step, every reader is
-//! compared with a model. `docs/internals/testing.md` has the variables, and how to add a command.
+//! compared with a model, by the rule in `check`. While no process writes, all readers of the files must also show the same records.
+//! `docs/internals/testing.md` has the commands and their variables.
+//!
+//! | | |
+//! |---|---|
+//! | Steps | `produce` (plain, keyed, compressed, old timestamps, transactions, CSV, JSON arrays), also left running, signalled or suspended; shipping rotated files, also killed; `transactions terminate`; groups and cursors; filling the metadata log; creating, altering, trimming and deleting topics; `erase`; `serve` with varied settings and short periods; a power failure under a busy broker; damage to segments and indexes; putting files back; `verify --repair`; moving and copying the directory |
+//! | Readers | `consume` (plain, with `--skip-damaged`, by path, with `-g`, with `-b`, with a pattern and `--cursor`, with `--csv`, with `--jq`), `tail`, `count`, `get` (also `--table`), `dump-segment -f`, `verify` (in a whole run also `--against --records`), `topics list` (also `-l`) |
+//!
+//! Readers that write, or need a broker, use a copy of an idle directory. The test causes no damage that the files cannot show: a
+//! gap in a compacted log, or a loss beyond the last clean shutdown, which looks like a torn write.
+//!
+//! The model accepts three things that the rule would not:
+//!
+//! - A torn last batch is reported only by the writer that removes it.
+//! - A gap that is read with `-b` is reported only in the broker's log.
+//! - `dump-segment` prints trimmed records that are still in a file.
+//!
+//! To add a command that changes a directory, add a variant to `Step` and a row to `KINDS`. In `world`, run its shell line and tell
+//! the model what it changed; `World::write` does both. A step that does not apply must do nothing, so that shrinking can remove any
+//! other. To add a reader that prints a whole topic, add a row to `WHOLE_TOPIC` in `readers`. Another reader calls `Reading::check`
+//! with the records that it selects.
 
 mod check;
 mod closed_logs;

@@ -1,6 +1,8 @@
 //! Stops every reader at each of its operations in turn, and meanwhile runs a whole writer that appends, rolls or compacts. With
 //! exit code 0, the reader has every key, and it never reports damage. An operation is an access to the directory, or with `-b` a
 //! request. Without `KLAMM_WHOLE`, the operations are a sample.
+//!
+//! Add a new reader to the table. `KLAMM_MODEL_READERS` selects those whose lines begin so.
 
 use std::fs::{self, File};
 use std::path::PathBuf;

@@ -1,5 +1,13 @@
-//! Histories of a cluster that is backed up and mirrored. Each restore, served backup and promoted mirror is compared with what
-//! the source had when it was copied.
+//! Histories of a cluster that is backed up and mirrored. Each restore of both kinds, served backup, promotion and fail-back is
+//! compared with what the source had when it was copied: records, last values of keys, the group's position, and settings.
+//!
+//! Source and targets get different defaults. Between two runs, the source may end transactions, compact, trim and delete its group,
+//! and a record may be erased there or in the backup.
+//!
+//! Other histories back up into a bucket whose store fails at random. They cut a run off after any write, displace a following
+//! backup, collect garbage and merge objects. In some of them, the source has a tier: it is killed, loses its store, turns tiering
+//! off and on, deletes another topic, and is rebuilt from the tier. The readers must then agree through the broker, its directory
+//! and the bucket.
 
 mod state;
 mod steps;

@@ -1,5 +1,13 @@
 //! Histories of a program that writes and rotates log files, and of their shipper. Each line arrives once, or a run names its
 //! file.
+//!
+//! The program has 18 ways to name and rotate its files, with equal beginnings and equal files, deletion, compression,
+//! preallocation, new host names and copied volumes. The shipper can run between any two steps of a compression, and the program can
+//! be killed there. Some shippers begin at the end, and some have filters that drop, rewrite and multiply lines, and fail on one line
+//! of each file.
+//!
+//! A run may name a file instead of sending its lines only after a new host name, a copied volume, or a rotation that copies or
+//! replaces equal files.
 
 mod steps;
 mod world;

@@ -1,5 +1,8 @@
-//! Histories in which one shipper, cursor, pipe, worker and following reader outlive restores, failovers and returns to an
-//! older copy. Each of them misses nothing, or says so.
+//! Histories in which one shipper, cursor, pipe, worker and following reader outlive added partitions, erasures, restores of all
+//! kinds, served backups, forced promotions and returns to an older directory. Each line is in the topic once, and each reader gets
+//! every record or says why not.
+//!
+//! Some runs of the shipper only drop lines. No copy is made while it runs.
 
 mod steps;
 mod world;

@@ -1,5 +1,10 @@
 //! Histories of a running program that writes each line both to a file and into `klamm produce`. The topic equals the file, or
 //! klamm has reported the missing lines while it ran.
+//!
+//! The program also logs while it shuts down. The steps are bursts, pauses, stack traces, wrong clocks, signals to the process group
+//! or to klamm alone, a full disk, a broker that is away, and another writer that holds the directory and exits.
+//!
+//! The disk is a small tmpfs. Where `unshare -rm` cannot mount one, `.ci/run` reports that step as skipped.
 
 mod lines;
 mod steps;

@@ -1,5 +1,8 @@
 //! `verify --repair --from` on generated logs, whose transactions interleave and whose keys are deleted. The log and its copy
 //! are compacted and damaged independently.
+//!
+//! A deleted key may return only if neither log has its tombstone. Some repairs are interrupted, by a crash or a full disk, and
+//! repeated.
 
 mod cases;
 mod evidence;

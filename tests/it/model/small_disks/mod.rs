@@ -1,5 +1,11 @@
 //! Histories of a node on one or two disks with a fixed size, a quota or few inodes. Whatever klamm copies, rewrites or creates
 //! there, the node runs on, nothing acknowledged is lost, and a topic can be deleted.
+//!
+//! The histories have plain and compacted topics, moves, erasures, repairs, backups and kills. A long run fails if one kind of work
+//! never succeeded, or was never refused.
+//!
+//! The disks are tmpfs mounts. One may have few inodes, which another program takes, or act as a quota: a preloaded library then
+//! hides its limits from `statvfs`. The faulty disk of the storage tests has such a quota too, which can also refuse at the sync.
 
 mod steps;
 mod world;

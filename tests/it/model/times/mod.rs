@@ -1,5 +1,8 @@
 //! Histories of a log whose records are not in order of time. After each step, every query by time has the same answer with the
 //! time range indexes and without them, and that answer is what a filter finds in the whole topic.
+//!
+//! The steps truncate, compact, erase and restore the log, and damage its time range indexes. If `KLAMM_MODEL_EARLIER` names the
+//! binary of an earlier release, that takes turns too.
 
 mod steps;
 mod world;

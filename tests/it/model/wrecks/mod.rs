@@ -1,5 +1,28 @@
 //! Damages a directory as disks and people do, and then runs the commands that klamm's messages suggest. A record that is intact in
 //! any copy the user has is never lost through something that klamm does or advises; `rule` has the details.
+//!
+//! A node is damaged in up to four ways. Within three steps, a directory must verify and take writes; an abort that klamm refuses is
+//! no step. Failures are not shrunk.
+//!
+//! | A seed chooses | From |
+//! |---|---|
+//! | The node | Standalone or tiered, and stopped or killed; or one of three nodes of a stopped cluster |
+//! | Harms | Changed bytes, zeroed pages, cut and missing files, older folders, segments that were copied in, a lost marker, a kill during the cleaner's swap, a copy of a running node, and one that was updated without deleting |
+//! | Up to two copies | A backup in a directory or a bucket, the node's files at one moment or while it ran, and other replicas. A local copy of a standalone node may be corrupt too. |
+//!
+//! Besides that rule:
+//!
+//! - No reader changes the wreck. No copy, tier or target of a restore loses a record.
+//! - A record may stay in a copy for a reason, as when a new record has its offset. That needs a message with the offset, except for
+//!   a lost end above both checkpoints after a kill, and for a foreign segment that recovery has indexed, that hides a tiered one, or
+//!   that makes the repair refuse a copy.
+//! - Half of the users with a backup repair from it unasked after a kill, and must then get a lost end back too.
+//! - No aborted record is read, and no trimmed one returns without a warning.
+//! - After a replica has rejoined, all three have every record.
+//!
+//! A run counts the harms that changed a file, the copies from which a record returned, and the replicas that rejoined. A long run
+//! fails if one kind never did, unless `KLAMM_MODEL_CASES` or `KLAMM_MODEL_WITH` limits it. Swaps and live copies are assembled from
+//! snapshots of a real node. `tests/it/storage/compaction/readers.rs` covers a rename between any two calls of a reader.
 
 mod advice;
 mod cases;

@@ -4,6 +4,19 @@
 //! What the nodes decide is klamm's: the quorum's state machine, the controller's decisions on the image in their term,
 //! leaders and followers, and the rules and the writer of the tier. What carries it is the simulator's, and so are the
 //! partitions' logs, unless a scenario has `files`.
+//!
+//! `scenario` lists the faults. One node or all lose their unsynced data, and one may return with a new log directory. Its metadata
+//! log then stays in place; the simulation of the quorum wipes voters. Reports of log ends are lost, late or withheld, and the
+//! controller is killed while it waits for them. With `files`, replicas have klamm's own logs, cleaner and recovery on a faulty disk,
+//! with small segments and a compacted partition. Those of a durable topic acknowledge through their journals.
+//!
+//! - A leader, and a follower that joins the ISR, has every committed record. Only an election from outside the ISR and the ELR may
+//!   lose some. The run then continues, and a replica must save those that it truncates.
+//! - Such an election chooses the most complete replica, or Kafka's choice if a live broker has not answered. Where Kafka would wait
+//!   for an operator, it needs every answer, and the original disk of a replica that was complete.
+//! - A durable topic loses no acknowledged record and needs no operator.
+//! - At the end, all replicas have the committed records and no others. A compacted one may lack a record whose replacement an
+//!   election has lost.
 
 mod agreed;
 mod broker;

@@ -1,4 +1,5 @@
-//! Workloads whose records are acknowledged through the journal.
+//! Workloads whose records are acknowledged through the journal, with retired files, truncations, deletions and kills. A reader must
+//! find every acknowledged batch before the recovery.
 
 use klamm_storage::Checkpoint;
 use klamm_storage::journal::Retirement;

@@ -2,6 +2,9 @@
 //! that changes something, with every way of losing what was not synced, and the directory is opened again.
 //!
 //! `KLAMM_POWER_CUTS=n` takes n seeds where `cargo test` takes one or two, and says how much was run.
+//!
+//! A sync between two renames shows only if the later one survives alone, so that is one of the outcomes. Within a round of syncs,
+//! every subset of up to eight is tried.
 
 mod backup;
 mod broker;

@@ -1,5 +1,8 @@
 //! A tier for the simulated cluster: a task in each process, and a store that fails, loses its responses, and applies requests
 //! long after their senders have given up.
+//!
+//! The rules, manifests, writer and uploads are klamm's, and each rule has a planted bug. The order of a round's steps is the
+//! simulation's own, as are the logs. It has no transactions or producer snapshots.
 
 mod bucket;
 mod link;
