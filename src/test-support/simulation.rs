@@ -1,5 +1,17 @@
 //! The runner of all simulations: it chooses their seeds, counts what has taken effect, and says how to repeat a failure.
-//! `docs/internals/testing.md` lists its variables.
+//!
+//! | Variable | Meaning |
+//! |---|---|
+//! | `SEED` | The seeds count up from a million times this |
+//! | `KLAMM_SEEDS` | The number of seeds of each test |
+//! | `KLAMM_SEED` | Only this seed |
+//! | `KLAMM_STEPS` | The events of one seed, for the cluster, the quorum, replicas and transactions |
+//! | `KLAMM_TRACE` | The steps that a failure prints (60) |
+//!
+//! Each kind of fault is counted where it takes effect: a cut link when it drops a message, an election when it changes a leader. If
+//! a kind is missing, the run continues with up to 500 fixed seeds, and fails if those lack it too. Simulations also run with planted
+//! bugs, and must report the invariant that each bug violates; a panic does not count. That search ignores `SEED`, so neither check
+//! fails by chance.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

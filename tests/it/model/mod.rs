@@ -1,6 +1,6 @@
 //! Generated histories of what users do, run with the real binary on real directories. After each step, every reader is
 //! compared with a model, by the rule in `check`. While no process writes, all readers of the files must also show the same records.
-//! `docs/internals/testing.md` has the commands and their variables.
+//! `docs/internals/testing.md` has the commands.
 //!
 //! | | |
 //! |---|---|
@@ -15,6 +15,20 @@
 //! - A torn last batch is reported only by the writer that removes it.
 //! - A gap that is read with `-b` is reported only in the broker's log.
 //! - `dump-segment` prints trimmed records that are still in a file.
+//!
+//! Each history has its own seed. A failure prints that seed and a bash script, which `proptest-state-machine` has shrunk. The run
+//! then continues, and shrinks only the first failure of each kind.
+//!
+//! | Variable | Meaning |
+//! |---|---|
+//! | `KLAMM` | The binary, also in a printed script. Default: the one that cargo built. |
+//! | `KLAMM_SEED` | The seed of the first history; the others count up from it |
+//! | `KLAMM_MODEL_CASES`, `KLAMM_MODEL_MINUTES` | The number of histories; the duration of the long run (10) |
+//! | `KLAMM_MODEL_STEPS` | Only these kinds of step, from `KINDS` in `steps`, as in `create,transaction,damage,repair`. A seed then gives another history. |
+//! | `KLAMM_MODEL_WITH` | Skips the seeds whose histories lack steps that begin so, in this order, as in `Backup,Trim,Tier(Frees`. For wrecks, words of the plan that a failure prints, as in `Tiered,LiveCopy`. |
+//! | `KLAMM_MODEL_READERS` | Only `consume` and these readers, named as in a failure and separated by commas |
+//! | `KLAMM_MODEL_SOURCE`, `KLAMM_MODEL_KCAT` | For copies: the address of a running source, and a kcat that reads in place of `klamm consume` |
+//! | `KLAMM_MODEL_SHRINK_SECONDS` | The limit for shrinking one failure (180) |
 //!
 //! To add a command that changes a directory, add a variant to `Step` and a row to `KINDS`. In `world`, run its shell line and tell
 //! the model what it changed; `World::write` does both. A step that does not apply must do nothing, so that shrinking can remove any
