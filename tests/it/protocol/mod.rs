@@ -1,4 +1,6 @@
 //! Messages and batches against other implementations, and requests over sockets.
+//!
+//! Messages are compared with Kafka's vectors and a second codec. Malformed ones are decoded under a counting allocator.
 
 mod admin;
 mod batches;

@@ -1,4 +1,7 @@
 //! Logs and log directories: their upkeep, their damage, and those that other programs and versions wrote.
+//!
+//! The power fails at every system call, and every command meets every kind of damage. The directories are in `testdata/kafka`,
+//! `testdata/older-kafkas` and `testdata/released`.
 
 pub mod adoption;
 mod compaction;

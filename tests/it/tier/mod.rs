@@ -1,4 +1,6 @@
 //! Tiered storage, on an in-process store.
+//!
+//! The tests have one node or a cluster. Those of the known bugs of Kafka and Redpanda have their numbers.
 
 mod backups;
 mod checkpoints;
