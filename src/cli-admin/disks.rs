@@ -8,7 +8,7 @@ use klamm_client::admin::{LogDir, concurrently};
 use klamm_client::{Cluster, ClusterMetadata};
 use klamm_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_storage::disk::DiskSpace;
-use klamm_types::{BrokerId, suggest};
+use klamm_types::{BrokerId, Collect as _, suggest};
 
 /// How long to wait for one broker's response.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -127,7 +127,7 @@ pub(crate) async fn query(
             (broker, dirs.iter().map(Disk::from).collect())
         }
     });
-    troubles(metadata, &disks.await.into_iter().collect())
+    troubles(metadata, &disks.await.into_iter().collect_map())
 }
 
 /// Examines the running brokers in `disks`. The metadata alone would miss the full disk of a sole replica, which stays online.
@@ -136,7 +136,8 @@ pub(crate) fn troubles(
     disks: &BTreeMap<BrokerId, Vec<Disk>>,
 ) -> Vec<DiskTrouble> {
     let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
-    let with_offline: BTreeSet<BrokerId> = partitions.flat_map(|one| one.offline.iter().copied()).collect();
+    let with_offline: BTreeSet<BrokerId> =
+        partitions.flat_map(|one| one.offline.iter().copied()).collect_set();
     let mut found = Vec::new();
     for (broker, disks) in disks.iter().filter(|(broker, _)| metadata.brokers.contains_key(broker)) {
         let has_offline = with_offline.contains(broker);

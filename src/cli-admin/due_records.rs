@@ -1,6 +1,6 @@
 //! Counts the records that a change of settings makes due for deletion, so that a slip in a retention deletes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_cli_base::configs::Entity;
@@ -13,7 +13,9 @@ use klamm_config::{
     BrokerConfig, CLEANUP_POLICY, ConfigSource, REMOTE_STORAGE_ENABLE, RecordedDefaults, TopicConfig,
 };
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
+use klamm_types::{
+    BrokerId, ByteSize, Collect as _, TopicName, TopicPartition, duration_of_ms, plural, print_duration,
+};
 
 const TOPIC_KEYS: [&str; 5] =
     [CLEANUP_POLICY, "min.compaction.lag.ms", REMOTE_STORAGE_ENABLE, "retention.bytes", "retention.ms"];
@@ -86,7 +88,8 @@ impl DueRecords {
         let resources: Vec<_> =
             topics.iter().map(|it| ConfigResource::topic(&it.name).only(&TOPIC_KEYS)).collect();
         let described = cluster.describe_configs(None, &resources).await?;
-        let described: BTreeMap<&str, &Configs> = described.iter().map(|it| (it.name.as_str(), it)).collect();
+        let described: BTreeMap<&str, &Configs> =
+            described.iter().map(|it| (it.name.as_str(), it)).collect_map();
         let mut brokers = BTreeMap::new();
         for topic in topics {
             if topic.error == ErrorCode::TopicAuthorizationFailed {
@@ -199,13 +202,13 @@ impl Layers {
         let layer = |source: ConfigSource| -> Settings {
             let synonyms = broker.unwrap_or(topic).entries.iter().flat_map(|entry| &entry.synonyms);
             let set = synonyms.filter(|it| it.source == source.id());
-            set.filter_map(|it| Some((it.name.as_str(), it.value.as_deref()?))).map(owned).collect()
+            set.filter_map(|it| Some((it.name.as_str(), it.value.as_deref()?))).map(owned).collect_map()
         };
         let mut fixed = layer(ConfigSource::StaticBrokerConfig);
         // Only klamm has a default for this key, which takes the place of Kafka's seven days.
         fixed.extend(layer(ConfigSource::DefaultConfig).remove_entry("log.retention.ms"));
         Self {
-            topic: topic.values_from(ConfigSource::DynamicTopicConfig).map(owned).collect(),
+            topic: topic.values_from(ConfigSource::DynamicTopicConfig).map(owned).collect_map(),
             broker: layer(ConfigSource::DynamicBrokerConfig),
             cluster: layer(ConfigSource::DynamicDefaultBrokerConfig),
             fixed,
@@ -223,7 +226,7 @@ impl Layers {
             // A controller appends to the key's default, not to an inherited value. Only the policy is a list.
             let before = settings.remove(key).unwrap_or_else(|| "delete".to_owned());
             let Some(value) = value else { continue };
-            let items = |list: &str| list.split(',').map(|it| it.trim().to_owned()).collect::<BTreeSet<_>>();
+            let items = |list: &str| list.split(',').map(|it| it.trim().to_owned()).collect_set();
             let list = match operation {
                 ConfigOperation::Set | ConfigOperation::Delete => items(value),
                 ConfigOperation::Append => &items(&before) | &items(value),
@@ -350,7 +353,7 @@ impl Logs<'_> {
             .for_each(|it| topics.entry(it.topic.to_string()).or_default().push(it.partition));
         let dirs = self.cluster.log_dirs(broker, Some(&topics)).await?;
         let replicas = dirs.iter().flat_map(|dir| &dir.replicas).filter(|it| !it.is_future);
-        let replicas: BTreeMap<_, &ReplicaSize> = replicas.map(|it| (&it.partition, it)).collect();
+        let replicas: BTreeMap<_, &ReplicaSize> = replicas.map(|it| (&it.partition, it)).collect_map();
         let local_starts = self.local_starts(broker).await?;
         let kept_from = |(index, partition)| {
             let replica = replicas.get(partition).ok_or_else(|| anyhow::anyhow!("its size is unknown"))?;

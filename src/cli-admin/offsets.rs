@@ -21,7 +21,7 @@ use klamm_directory::contents::is_damage;
 use klamm_directory::erase::has_trimmed_records;
 use klamm_protocol::ErrorCode;
 use klamm_types::{
-    Clock, FutureRecord, Offset, Order as _, SystemClock, TargetFlags, TopicPartition, suggest,
+    Clock, Collect as _, FutureRecord, Offset, Order as _, SystemClock, TargetFlags, TopicPartition, suggest,
 };
 use serde_json::json;
 
@@ -403,7 +403,7 @@ async fn report_refusals(
     plan: &Plan,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let topics: BTreeSet<&str> = plan.trims.iter().map(|trim| trim.partition.topic.as_str()).collect();
+    let topics: BTreeSet<&str> = plan.trims.iter().map(|trim| trim.partition.topic.as_str()).collect_set();
     let protected = protected_topics(cluster, &Vec::from_iter(topics)).await?;
     let mut failed = plan.failed;
     for trim in &plan.trims {
@@ -430,7 +430,7 @@ async fn protected_topics(cluster: &Cluster, topics: &[&str]) -> Result<BTreeSet
     let compacted = configs.into_iter().filter(|it| it.cleanup_policy().is_some_and(|policy| !policy.delete));
     let mirrors = optional(Mirrors::new(cluster.clone()).describe(Some(topics)).await)?.unwrap_or_default();
     let read_only = mirrors.into_iter().filter(|it| it.state.is_read_only());
-    Ok(compacted.map(|it| it.name).chain(read_only.map(|it| it.name)).collect())
+    Ok(compacted.map(|it| it.name).chain(read_only.map(|it| it.name)).collect_set())
 }
 
 async fn plan(
@@ -549,7 +549,7 @@ fn report_remains(target: &Target, trimmed: &[TopicPartition], output: &mut Outp
         return;
     };
     let has_remains = |partition: &&TopicPartition| has_trimmed_records(dir, partition).unwrap_or(true);
-    let topics: BTreeSet<_> = trimmed.iter().filter(has_remains).map(|partition| &partition.topic).collect();
+    let topics = trimmed.iter().filter(has_remains).map(|partition| &partition.topic).collect_set();
     for topic in topics {
         output.info(format_args!(
             "trimmed records of topic {topic} remain in its files; {} removes them",
@@ -568,7 +568,7 @@ async fn execute_trims(
     // An explicit offset, so that a retry does not delete records appended since the lookup.
     let before = |trim: &PlannedTrim| if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before };
     let mut results = cluster
-        .delete_records(trims.iter().map(|trim| (trim.partition.clone(), before(trim))).collect())
+        .delete_records(trims.iter().map(|trim| (trim.partition.clone(), before(trim))).collect_map())
         .await;
     let mut trims: Vec<&PlannedTrim> = trims.iter().collect();
     trims.order_by_key(|trim| trim.partition.topic.as_str());

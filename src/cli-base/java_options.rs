@@ -5,6 +5,7 @@ use std::path::Path;
 
 use klamm_client::ClientConfig;
 use klamm_security::jaas::{self, Entry};
+use klamm_types::Collect as _;
 
 use crate::exit::in_one_line;
 use crate::text_file;
@@ -28,7 +29,7 @@ impl JavaOptions {
             let (name, value) = word.trim_start_matches(['"', '\'']).strip_prefix("-D")?.split_once('=')?;
             Some((name.to_owned(), unquoted(value)))
         };
-        Self { properties: options.split_whitespace().filter_map(property).collect() }
+        Self { properties: options.split_whitespace().filter_map(property).collect_map() }
     }
 
     pub(crate) fn property(&self, name: &str) -> Option<&str> {

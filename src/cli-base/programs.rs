@@ -9,7 +9,7 @@ use klamm_client::{Address, ClientOptions, Cluster, Connection};
 use klamm_config::{Scope, is_klamm_only};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::programs;
-use klamm_types::{Boxed, BrokerId, suggest};
+use klamm_types::{Boxed, BrokerId, Collect as _, suggest};
 use tokio::task::JoinSet;
 
 /// How long a node may take to answer. A controller's listener is often closed to clients.
@@ -67,7 +67,7 @@ pub fn of_nodes<'a>(
                 }
             });
         }
-        let mut found: BTreeMap<i32, Program> = running.join_all().await.into_iter().flatten().collect();
+        let mut found: BTreeMap<i32, Program> = running.join_all().await.into_iter().flatten().collect_map();
         if found.len() < nodes.len()
             && let Some(others) = other_nodes(cluster, &found).await
         {
@@ -83,7 +83,7 @@ pub fn of_nodes<'a>(
 /// call it unknown. A cluster without klamm decides for itself.
 pub async fn check_topic_keys(cluster: &Cluster, settings: &[(&str, &str)]) -> anyhow::Result<()> {
     let own = settings.iter().find(|(name, value)| is_klamm_only(Scope::Topic, name, value));
-    let brokers: BTreeMap<i32, _> = cluster.latest().brokers.keys().map(|id| (id.0, None)).collect();
+    let brokers: BTreeMap<i32, _> = cluster.latest().brokers.keys().map(|id| (id.0, None)).collect_map();
     let Some((name, _)) = own.filter(|_| brokers.len() > 1) else { return Ok(()) };
     let found = of_nodes(cluster, &brokers).await;
     let kafkas = found.iter().filter(|(_, program)| **program == Program::Kafka);

@@ -9,6 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use klamm_config::properties::{self, Pairs};
+use klamm_types::Collect as _;
 use regex::Regex;
 
 use crate::java_options::JavaOptions;
@@ -44,7 +45,8 @@ pub fn resolve_strictly<const N: usize>(
     java: &JavaOptions,
     is_strict: impl Fn(&str) -> bool,
 ) -> Result<Vec<String>, String> {
-    let effective: BTreeMap<String, String> = lists.iter().flat_map(|list| list.iter().cloned()).collect();
+    let effective: BTreeMap<String, String> =
+        lists.iter().flat_map(|list| list.iter().cloned()).collect_map();
     let mut settings = effective.clone();
     settings.retain(|key, _| key.starts_with(PREFIX));
     let mut providers = BTreeMap::new();

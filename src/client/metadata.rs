@@ -7,7 +7,7 @@ use klamm_net::outgoing::Address;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseTopic};
-use klamm_types::{BrokerId, LeaderEpoch, Order as _, Uuid};
+use klamm_types::{BrokerId, Collect as _, LeaderEpoch, Order as _, Uuid};
 
 /// The topics to request metadata for.
 #[derive(Debug, Clone, Copy)]
@@ -103,8 +103,8 @@ impl ClusterMetadata {
         Self {
             cluster_id: response.cluster_id.as_ref().map(ToString::to_string),
             controller: node(response.controller_id),
-            brokers: brokers.collect(),
-            topics: topics.collect(),
+            brokers: brokers.collect_map(),
+            topics: topics.collect_map(),
         }
     }
 }

@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use klamm_config::{ConfigSource, InternalTopic};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
+use klamm_types::Collect as _;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use serde::{Deserialize, Serialize};
 
@@ -158,7 +159,7 @@ impl History {
     /// Takes such positions to cover everything below `ends`, which are by partition.
     pub fn bound(&mut self, topic: &str, topic_id: Option<String>, ends: &[i64]) {
         let mark = |end: &i64| Mark { offset: end - 1, leader_epoch: None, timestamp_ms: 0, checksum: 0 };
-        let evidence = Evidence { topic_id, marks: (0..).zip(ends.iter().map(mark)).collect() };
+        let evidence = Evidence { topic_id, marks: (0..).zip(ends.iter().map(mark)).collect_map() };
         for version in self.0.get_mut(topic).into_iter().flatten().filter(|it| it.is_unbounded()) {
             version.bound = Some(evidence.clone());
         }
@@ -187,7 +188,7 @@ fn counting(versions: &[Version], holds: &dyn Fn(&[u8], &Evidence) -> bool) -> V
 /// The index of each key's last version among those that are included.
 fn last_indexes(versions: &[Version], is_included: &dyn Fn(usize) -> bool) -> BTreeSet<usize> {
     let mut keys = BTreeSet::new();
-    (0..versions.len()).rev().filter(|at| is_included(*at) && keys.insert(&versions[*at].key)).collect()
+    (0..versions.len()).rev().filter(|at| is_included(*at) && keys.insert(&versions[*at].key)).collect_set()
 }
 
 fn retain_indexes(versions: &mut Vec<Version>, is_kept: &dyn Fn(usize) -> bool) {

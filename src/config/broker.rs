@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use klamm_types::Collect as _;
+
 use super::authorizer::AuthorizerConfig;
 use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
@@ -148,7 +150,7 @@ impl BrokerConfig {
                 .iter()
                 .filter(|(name, _)| key(name).is_ok())
                 .map(|(name, value)| (name.clone(), value.clone()))
-                .collect()
+                .collect_map()
         };
         let mut layers = BrokerLayers {
             cluster: known(cluster),

@@ -9,6 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use klamm_types::Collect as _;
+
 use super::broker::BrokerConfig;
 use super::defaults::{ClusterFacts, Defaults, MIN_INSYNC_REPLICAS, MinInSync, REPLICATION_FACTOR};
 use super::internal_topics::InternalTopic;
@@ -116,7 +118,7 @@ impl BrokerConfig {
     pub fn replica_settings(&self) -> BTreeMap<&'static str, i16> {
         let of_internal = InternalTopic::ALL.into_iter().filter_map(InternalTopic::replication_key);
         let keys = of_internal.chain([MIN_INSYNC_REPLICAS, REPLICATION_FACTOR]);
-        keys.filter_map(|key| Some((key, self.static_count(key)?))).collect()
+        keys.filter_map(|key| Some((key, self.static_count(key)?))).collect_map()
     }
 }
 

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_types::Collect as _;
+
 use super::broker::BrokerConfig;
 use super::cluster_defaults::EXPLICIT_ONE;
 use super::defaults::{MIN_INSYNC_REPLICAS, MinInSync};
@@ -138,7 +140,7 @@ impl BrokerConfig {
     fn describe_listeners(&self) -> impl Iterator<Item = DescribedConfig> {
         let layers = self.layers();
         let names: BTreeSet<&String> =
-            layers.fixed.keys().chain(layers.cluster.keys()).chain(layers.broker.keys()).collect();
+            layers.fixed.keys().chain(layers.cluster.keys()).chain(layers.broker.keys()).collect_set();
         names.into_iter().filter_map(|name| {
             let key = listener_key(name)?;
             let synonyms = self.synonyms(name, &[name, key.name], key.is_sensitive());

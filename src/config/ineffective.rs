@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_types::suggest;
+use klamm_types::{Collect as _, suggest};
 
 use super::authorizer::{ALLOW_EVERYONE, CLASS, SUPER_USERS};
 use super::broker::BrokerConfig;
@@ -108,7 +108,7 @@ fn without_mechanism(config: &BrokerConfig, given: &Given, reported: &[Warning])
             let own = format!("{}.", mechanism.name.to_ascii_lowercase());
             [of_listener(listener, ""), of_listener(listener, &own)]
         })
-        .collect();
+        .collect_set();
     let warning = |(name, value): (&String, &String)| {
         let key = listener_key(name)?;
         let is_of_sasl = key.name.starts_with("sasl.") || key.name == "connections.max.reauth.ms";

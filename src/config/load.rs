@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use klamm_types::Collect as _;
+
 use super::bootstrap::{self, CertificateFiles};
 use super::broker::{BrokerConfig, log_dirs};
 use super::differences::missing_successors;
@@ -117,7 +119,7 @@ impl BrokerConfig {
         }
         config.cluster_id = layers.cluster_id;
         config.check_cordoned_log_dirs()?;
-        let given: BTreeMap<String, String> = layers.file.into_iter().chain(layers.flags).collect();
+        let given: BTreeMap<String, String> = layers.file.into_iter().chain(layers.flags).collect_map();
         warnings.extend(overridden_roles(&config, given.get("process.roles")));
         ineffective::report(&config, &given, has_users, &mut warnings);
         Ok((config, warnings))

@@ -10,6 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use klamm_types::Collect as _;
+
 use super::adopted::{OFFSETS_KEPT, OFFSETS_RETENTION};
 use super::broker::BrokerConfig;
 use super::key::Scope;
@@ -51,7 +53,7 @@ impl RecordedDefaults {
     /// `None` if the file is damaged, or has settings that this version cannot apply.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let pairs = properties::parse(str::from_utf8(bytes).ok()?).ok()?;
-        let mut settings: BTreeMap<String, String> = pairs.into_iter().collect();
+        let mut settings: BTreeMap<String, String> = pairs.into_iter().collect_map();
         let has_builtin_retention = settings.remove(BUILTIN_RETENTION)?.parse().ok()?;
         let is_complete = settings.remove(COMPLETE)?.parse().ok()?;
         let are_valid = || {
@@ -107,7 +109,7 @@ impl RecordedDefaults {
             && recorded.groups.offsets_retention_ms > config.groups.offsets_retention_ms;
         let keys = omitted.flat_map(|(name, _)| broker_keys(name)).map(|(key, _)| key);
         let kept = keys.chain(keeps_offsets.then_some(OFFSETS_RETENTION));
-        kept.filter_map(|key| Some((key.to_owned(), self.settings.get(key)?.clone()))).collect()
+        kept.filter_map(|key| Some((key.to_owned(), self.settings.get(key)?.clone()))).collect_map()
     }
 }
 
@@ -117,7 +119,7 @@ fn recorded_keys() -> BTreeSet<&'static str> {
     let synonyms = of_topics.flat_map(|key| broker_keys(key.name)).map(|(name, _)| name);
     synonyms
         .chain([OFFSETS_RETENTION, "transactional.id.expiration.ms", "log.cleaner.enable", CLEANER_THREADS])
-        .collect()
+        .collect_set()
 }
 
 impl BrokerConfig {
@@ -126,7 +128,7 @@ impl BrokerConfig {
         let layers = BrokerLayers { fixed: self.layers().fixed.clone(), ..Default::default() };
         let set = recorded_keys().into_iter().filter(|name| layers.fixed.contains_key(*name));
         let values = set.filter_map(|name| Some((name.to_owned(), layers.text(name).ok()??)));
-        values.filter(|(name, value)| name != CLEANER_THREADS || value == "0").collect()
+        values.filter(|(name, value)| name != CLEANER_THREADS || value == "0").collect_map()
     }
 
     /// This configuration for the broker inside a command, which applies no built-in retention. DescribeConfigs still

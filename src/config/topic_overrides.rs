@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_types::Collect as _;
+
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::key::Scope;
@@ -38,7 +40,11 @@ impl TopicConfig {
         let by_size = self.retention_bytes.map(|_| ("retention.bytes", "-1".to_owned()));
         let is_shorter = self.retention_ms.is_some_and(|ms| ms < KAFKA_RETENTION_MS);
         let by_age = is_shorter.then(|| ("retention.ms", KAFKA_RETENTION_MS.to_string()));
-        [policy, by_size, by_age].into_iter().flatten().map(|(key, value)| (key.to_owned(), value)).collect()
+        [policy, by_size, by_age]
+            .into_iter()
+            .flatten()
+            .map(|(key, value)| (key.to_owned(), value))
+            .collect_map()
     }
 
     /// The keys whose unknown defaults keep `broker` from applying the topic's retention or compaction.
@@ -61,7 +67,7 @@ impl TopicConfig {
     /// Validates a topic's overrides: every key is known and supported, every value is valid, and they are consistent.
     /// Returns the first error, for INVALID_CONFIG.
     pub fn check(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
-        Self::check_change(broker, overrides, &overrides.keys().map(String::as_str).collect())
+        Self::check_change(broker, overrides, &overrides.keys().map(String::as_str).collect_set())
     }
 
     /// As `check`, for the `changed` keys only: existing overrides may come from another version and must not block

@@ -8,7 +8,7 @@ use klamm_bucket::RemoteLog;
 use klamm_client::admin::AclBinding;
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 pub use klamm_log_reader::backup::{Acl, Quota};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, TopicName, TopicPartition, Uuid};
 use serde::Serialize;
 
 /// The selected part of a source. Groups are read before end offsets, so no group is ahead of its partition.
@@ -76,7 +76,7 @@ impl Description {
             return false;
         }
         let acls = BTreeSet::from_iter(acls);
-        let entities: BTreeSet<_> = quotas.iter().map(|quota| &quota.entity).collect();
+        let entities = quotas.iter().map(|quota| &quota.entity).collect_set();
         let is_any_read =
             (self.acls.is_some() && !acls.is_empty()) || (self.quotas.is_some() && !quotas.is_empty());
         is_any_read
@@ -198,7 +198,7 @@ impl Topic {
             return KEEPING_EVERYTHING.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         };
         let all = self.inherited_settings.iter().chain(own);
-        all.filter(|(key, _)| is_portable(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
+        all.filter(|(key, _)| is_portable(key)).map(|(key, value)| (key.clone(), value.clone())).collect_map()
     }
 
     /// Those of its own settings that depend on its cluster's replicas or tier, without throttles.

@@ -9,7 +9,7 @@ use klamm_log_reader::backup::Topic;
 use klamm_record::{BATCH_HEADER_SIZE, batches};
 use klamm_storage::gaps::is_filler;
 use klamm_storage::{DamageKind, Disk, StorageError};
-use klamm_types::{Offset, Order as _, TopicPartition};
+use klamm_types::{Collect as _, Offset, Order as _, TopicPartition};
 
 use crate::{Context as _, CopyError};
 
@@ -50,7 +50,8 @@ fn repaired(
 ) -> Result<Vec<Range<i64>>, CopyError> {
     let entries = disk.list(reader.dir()).cannot("read", reader.dir())?;
     let kept = entries.iter().filter(|entry| entry.name.rsplit('.').next() == Some("kept"));
-    let kept: BTreeSet<i64> = kept.filter_map(|entry| entry.name.split('.').next()?.parse().ok()).collect();
+    let kept: BTreeSet<i64> =
+        kept.filter_map(|entry| entry.name.split('.').next()?.parse().ok()).collect_set();
     // The copier also covers the end of a compacted log with an empty batch.
     let is_compacted = topic.has_unread_settings || topic.is_compacted() || topic.was_compacted;
     if is_compacted && kept.is_empty() {

@@ -17,7 +17,7 @@ use klamm_client::{
 use klamm_protocol::ErrorCode;
 use klamm_record::Record;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Boxed, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, Collect as _, TopicName, TopicPartition, Uuid};
 use serde_json::Value;
 use thiserror::Error;
 
@@ -164,7 +164,7 @@ pub fn stored(
     if topics.is_empty() {
         return Ok(history);
     }
-    let names: BTreeSet<&str> = topics.iter().map(|topic| topic.source_name.as_str()).collect();
+    let names: BTreeSet<&str> = topics.iter().map(|topic| topic.source_name.as_str()).collect_set();
     let mut room = UNREDUCED_RECORDS;
     for_each_committed(logs, &mut |record| {
         let value = record.value.as_deref();

@@ -7,7 +7,7 @@ use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Acl, Group, GroupKind, GroupOffset, Quota, Topic, acl_of, kafka_default};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
-use klamm_types::{Order as _, TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, Order as _, TopicName, TopicPartition, Uuid};
 
 use crate::groups::{StoredGroup, StoredGroups};
 use crate::reader::Directory;
@@ -37,7 +37,7 @@ pub(crate) fn topic(directory: &Directory, name: &TopicName, id: Option<Uuid>, p
     let image = directory.intact_image().filter(|image| image.topic(name.as_str()).is_some());
     let own = image.map(|image| settings_of(image, &ConfigResource::topic(name.as_str())));
     // Schemas and positions work only with their usual settings.
-    let usual = || Some(InternalTopic::named(name.as_str())?.fixed_settings().into_iter().collect());
+    let usual = || Some(InternalTopic::named(name.as_str())?.fixed_settings().into_iter().collect_map());
     let registered = |number| directory.registration(&TopicPartition::new(name.clone(), number));
     let registrations: Vec<_> = (0..).take(partitions).map(registered).collect();
     let replicas = registrations.iter().flatten().map(|it| it.replicas.len()).min();
@@ -67,7 +67,7 @@ pub(crate) fn has_unknown_retention(directory: &Directory, topic: &Topic) -> boo
 }
 
 fn settings_of(image: &Image, resource: &ConfigResource) -> Settings {
-    image.configs(resource).iter().map(|(key, value)| (key.clone(), value.clone())).collect()
+    image.configs(resource).iter().map(|(key, value)| (key.clone(), value.clone())).collect_map()
 }
 
 /// The directory's topic defaults, where they are not Kafka's.
@@ -75,13 +75,13 @@ fn inherited_settings(directory: &Directory, image: &Image) -> Settings {
     let described =
         broker_config_for_copy(directory.location(), image).describe_topic(&Default::default(), 1);
     let values = described.into_iter().filter_map(|config| Some((config.name, config.value?)));
-    values.filter(|(key, value)| kafka_default(key).is_some_and(|default| default != value)).collect()
+    values.filter(|(key, value)| kafka_default(key).is_some_and(|default| default != value)).collect_map()
 }
 
 /// Those that have offsets or settings.
 pub(crate) fn groups_of(stored: &StoredGroups) -> Vec<Group> {
     let mut groups: BTreeMap<&str, Group> =
-        stored.groups.iter().map(|(name, group)| (name.as_str(), group_of(name, group))).collect();
+        stored.groups.iter().map(|(name, group)| (name.as_str(), group_of(name, group))).collect_map();
     if let Some(image) = stored.directory.image() {
         for resource in image.config_resources().filter(|it| it.type_id == ConfigResourceType::Group.id()) {
             let idle = || Group { name: resource.name.clone(), ..Group::default() };
@@ -119,7 +119,9 @@ pub(crate) fn access_of(image: &Image) -> (Vec<Acl>, Vec<Quota>) {
     let mut acls: Vec<Acl> = image.acls().iter().map(|(_, acl)| acl_of(acl.into())).collect();
     acls.order();
     let quotas = image.client_quotas().iter();
-    let quotas = quotas
-        .map(|(entity, values)| Quota { entity: entity.iter().cloned().collect(), values: values.clone() });
+    let quotas = quotas.map(|(entity, values)| Quota {
+        entity: entity.iter().cloned().collect_map(),
+        values: values.clone(),
+    });
     (acls, quotas.collect())
 }

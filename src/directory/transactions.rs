@@ -8,7 +8,7 @@ use klamm_client::up_convert;
 use klamm_coordinator::transactions::{Transaction, TransactionRecord};
 use klamm_record::{BatchRef, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratch, batches};
 use klamm_storage::producer_snapshot::SnapshotEntry;
-use klamm_types::{Offset, ProducerId, TRANSACTION_STATE_TOPIC, TopicPartition};
+use klamm_types::{Collect as _, Offset, ProducerId, TRANSACTION_STATE_TOPIC, TopicPartition};
 
 use crate::findings::Finding;
 use crate::reader::Directory;
@@ -63,7 +63,7 @@ pub fn producers(directory: &Directory, partition: &TopicPartition) -> anyhow::R
         return Ok(Vec::new());
     };
     let (from, entries) = log.newest_snapshot(directory.end_offset(partition, &log)?)?;
-    let mut producers = entries.into_iter().map(|entry| (entry.producer_id, entry)).collect();
+    let mut producers = entries.into_iter().map(|entry| (entry.producer_id, entry)).collect_map();
     for_each_batch(directory, partition, from, |batch| update(&mut producers, batch))?;
     Ok(producers.into_values().collect())
 }

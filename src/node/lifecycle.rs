@@ -19,7 +19,7 @@ use klamm_protocol::messages::controller_registration_request::{
     ControllerRegistrationRequest, Feature as ControllerFeature, Listener as ControllerListener,
 };
 use klamm_server::Core;
-use klamm_types::{Clock, Uuid, duration_of_ms};
+use klamm_types::{Clock, Collect as _, Uuid, duration_of_ms};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
@@ -312,7 +312,7 @@ fn cordoned(core: &Core) -> Option<Vec<Uuid>> {
 
 fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> BrokerHeartbeatRequest {
     let online = core.directories.all().iter().filter(|directory| directory.health().failure().is_none());
-    let online: BTreeSet<Uuid> = online.filter_map(|directory| directory.id()).collect();
+    let online: BTreeSet<Uuid> = online.filter_map(|directory| directory.id()).collect_set();
     let offline = registration.log_dir_ids.iter().filter(|id| !online.contains(id)).copied();
     BrokerHeartbeatRequest {
         broker_id: core.id.0,

@@ -36,7 +36,7 @@ pub use future_record::FutureRecord;
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 pub use lists::{abbreviated_list, abbreviated_to};
 pub use message_limit::MessageLimit;
-pub use order::Order;
+pub use order::{Collect, Order};
 pub use plural::plural;
 pub use rate::{Rate, RateWindow};
 pub use suggestion::{Suggestion, TargetFlags, shell_word, without_login};

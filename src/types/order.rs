@@ -2,6 +2,7 @@
 //! of code each, so it is only for what is sorted per record or per batch.
 
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// As `sort`, `sort_by` and `sort_by_key`.
 pub trait Order<T> {
@@ -25,6 +26,29 @@ impl<T> Order<T> for [T] {
         permute(sources, &mut |one, other| self.swap(one, other));
     }
 }
+
+/// As `collect`, which compiles a sort of its own for each B-tree that it fills.
+pub trait Collect: Iterator + Sized {
+    fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>
+    where
+        Self: Iterator<Item = (K, V)>,
+    {
+        let mut map = BTreeMap::new();
+        map.extend(self);
+        map
+    }
+
+    fn collect_set(self) -> BTreeSet<Self::Item>
+    where
+        Self::Item: Ord,
+    {
+        let mut set = BTreeSet::new();
+        set.extend(self);
+        set
+    }
+}
+
+impl<I: Iterator> Collect for I {}
 
 fn sorted_indexes(len: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..len).collect();

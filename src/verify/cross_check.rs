@@ -15,7 +15,9 @@ use klamm_storage::disk::Disk;
 use klamm_storage::listing::Listing;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{DirKind, OffsetCheckpoints, PartitionDir};
-use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to};
+use klamm_types::{
+    Collect as _, METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to,
+};
 
 use crate::finding::{Finding, Remedy, Severity};
 use crate::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded, situation_of};
@@ -179,12 +181,12 @@ impl Node {
     /// The ids of its directories.
     #[must_use]
     pub fn claimed(&self) -> BTreeSet<Uuid> {
-        self.members.iter().filter_map(DirectoryListing::directory_id).collect()
+        self.members.iter().filter_map(DirectoryListing::directory_id).collect_set()
     }
 
     /// The partitions that are assigned to one of its directories, but exist in none.
     pub fn missing_partitions(&self, known: &KnownMetadata) -> BTreeSet<TopicPartition> {
-        self.missing(known).into_iter().map(|(_, missing)| missing.partition).collect()
+        self.missing(known).into_iter().map(|(_, missing)| missing.partition).collect_set()
     }
 
     /// The missing partitions with their assigned directories. Excludes replicas that a reassignment is still adding,
@@ -340,14 +342,14 @@ impl<'a> CrossCheck<'a> {
     fn assigned_ids(&self, one: &DirectoryListing) -> BTreeSet<Uuid> {
         let (Some(known), Some(node_id)) = (self.known, one.node_id()) else { return BTreeSet::new() };
         let partitions = one.current().filter_map(|dir| known.partition(&dir.partition));
-        partitions.filter_map(|partition| partition.directory_on(node_id)).collect()
+        partitions.filter_map(|partition| partition.directory_on(node_id)).collect_set()
     }
 
     /// The id that a directory should have: unused by the others, and either assigned to its partitions or the only one
     /// left.
     fn due_id(&self, one: &DirectoryListing) -> Option<Uuid> {
         let others = self.node.members.iter().filter(|other| other.path() != one.path());
-        let taken: BTreeSet<Uuid> = others.filter_map(DirectoryListing::directory_id).collect();
+        let taken: BTreeSet<Uuid> = others.filter_map(DirectoryListing::directory_id).collect_set();
         let mut ids = self.assigned_ids(one);
         if ids.is_empty() {
             let broker = self.known?.brokers.get(&one.node_id()?)?;
@@ -517,7 +519,7 @@ impl<'a> CrossCheck<'a> {
         if one.info.state() != State::Copy || !known.is_standalone() || !has_one_directory {
             return;
         }
-        let copied: BTreeSet<String> = one.current().map(|dir| dir.partition.to_string()).collect();
+        let copied: BTreeSet<String> = one.current().map(|dir| dir.partition.to_string()).collect_set();
         let all = known.partitions().map(|(topic, number, _)| format!("{topic}-{number}"));
         for name in all.filter(|name| !copied.contains(name)) {
             let what = "the metadata log has this partition, but its folder is missing";

@@ -19,7 +19,7 @@ use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir};
-use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition};
+use klamm_types::{Collect as _, LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition};
 
 use crate::finding::{Finding, Findings, Remedy, Severity};
 use crate::info::{DirectoryInfo, KnownMetadata, Offsets};
@@ -125,7 +125,7 @@ impl Plan {
             logs: vec![log],
             findings: Findings::default(),
             is_whole: false,
-            present: partition.into_iter().collect(),
+            present: partition.into_iter().collect_set(),
             has_partitions: true,
             dirs: Vec::new(),
         })

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use klamm_types::Collect as _;
 use parking_lot::Mutex;
 
 use super::content::Content;
@@ -30,7 +31,7 @@ fn plain_files(objects: Vec<Listed>) -> Files {
         let objects = Vec::from_iter((bytes > 0).then(|| Arc::new(Object::listed(key, bytes, modified_ms))));
         (name, manifest::File { modified_ms, objects, ..manifest::File::default() })
     };
-    objects.into_iter().map(file).collect()
+    objects.into_iter().map(file).collect_map()
 }
 
 impl BucketDirectory {
@@ -109,7 +110,7 @@ impl BucketDirectory {
                 Arc::new(Mutex::new(Content::of(file)))
             }
         };
-        *nodes = Some(files.iter().map(|(name, file)| (name.clone(), node(name, file))).collect());
+        *nodes = Some(files.iter().map(|(name, file)| (name.clone(), node(name, file))).collect_map());
         old.values().for_each(|node| node.lock().is_removed = true);
         if self.staging.is_some() {
             *folder.published.lock() = files;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fs, io};
 
+use klamm_types::Collect as _;
 use object_store::aws::AwsCredential;
 use serde_json::Value;
 
@@ -35,7 +36,7 @@ impl Profile {
                 "AWS_PROFILE: there is no profile {name} in ~/.aws/config or ~/.aws/credentials"
             )));
         }
-        let mut settings: BTreeMap<String, String> = sections.into_iter().flatten().flatten().collect();
+        let mut settings: BTreeMap<String, String> = sections.into_iter().flatten().flatten().collect_map();
         let services =
             settings.get("services").and_then(|name| section(&config, &format!("services {name}")));
         settings.extend(services.into_iter().flatten());

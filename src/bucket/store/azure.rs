@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klamm_types::Collect as _;
 use object_store::azure::{AzureConfigKey, AzureCredential, MicrosoftAzure, MicrosoftAzureBuilder};
 
 use super::renewal::{self, Issued, Lifetime};
@@ -82,7 +83,7 @@ fn token_of_az() -> Result<Issued<AzureCredential>, String> {
 fn add_connection_string(variables: &mut Variables) {
     let text = variables.get("AZURE_STORAGE_CONNECTION_STRING").unwrap_or_default().to_owned();
     let fields: BTreeMap<&str, &str> =
-        text.split(';').filter_map(|field| field.trim().split_once('=')).collect();
+        text.split(';').filter_map(|field| field.trim().split_once('=')).collect_map();
     let field = |name| fields.get(name).map(|value| (*value).to_owned());
     for (variable, name) in [
         ("AZURE_STORAGE_ACCOUNT_NAME", "AccountName"),

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use klamm_types::Clock;
+use klamm_types::{Clock, Collect as _};
 use object_store::{ObjectStore, RetryConfig};
 
 use super::Patience;
@@ -29,7 +29,7 @@ impl Variables {
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         // A file of variables or a mounted secret often leaves a line break at the end.
         let trimmed = all.map(|(name, value)| (name, value.trim().to_owned()));
-        Self(trimmed.filter(|(_, value)| !value.is_empty()).collect())
+        Self(trimmed.filter(|(_, value)| !value.is_empty()).collect_map())
     }
 
     /// `object_store` panics at a value that a header cannot have. A key in JSON is no header.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::ScannedBatch;
-use klamm_types::Offset;
+use klamm_types::{Collect as _, Offset};
 
 use super::manifest::{PartitionKey, RemoteSegment, TierManifest, parts_of};
 use super::{CONCURRENT_READS, Tier};
@@ -82,7 +82,7 @@ impl<'a> Objects<'a> {
             let bytes = read(store, key)?;
             let batches =
                 ScannedBatch::all_in(&bytes).map(|(it, part)| (it.last_offset, bytes.slice_ref(part)));
-            *last_read = Some((*first_offset, batches.collect()));
+            *last_read = Some((*first_offset, batches.collect_map()));
         }
         Ok(last_read
             .as_ref()

@@ -10,7 +10,7 @@ use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::ScannedBatch;
 use klamm_storage::{AbortedTransaction, IndexBuilder};
-use klamm_types::{Offset, random};
+use klamm_types::{Collect as _, Offset, random};
 
 use super::manifest::{RemoteSegment, name_of};
 use crate::error::BucketError;
@@ -152,9 +152,9 @@ impl SegmentUpload {
             files.insert(suffix, file);
         }
         let sizes =
-            files.iter().map(|(suffix, file)| (suffix.as_str()[1..].to_owned(), file.len())).collect();
+            files.iter().map(|(suffix, file)| (suffix.as_str()[1..].to_owned(), file.len())).collect_map();
         let named: Files =
-            files.into_iter().map(|(it, file)| (name_of(base.0..offsets.end.0, it), file)).collect();
+            files.into_iter().map(|(it, file)| (name_of(base.0..offsets.end.0, it), file)).collect_map();
         let list = serde_json::to_vec(&named).map_err(|error| invalid(base, error))?;
         let list = self.put(base, ".json", list.into())?;
         self.in_flight.finish()?;

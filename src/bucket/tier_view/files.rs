@@ -11,6 +11,7 @@ use klamm_storage::disk::{
 };
 use klamm_storage::log_files::parse_file_name;
 use klamm_storage::source::{InMemory, SegmentSource as _};
+use klamm_types::Collect as _;
 
 use super::{TierFolder, TierView};
 use crate::directory::not_found;
@@ -39,7 +40,7 @@ impl TierFiles {
             let name = topic.shown_name();
             topic.folders.iter().map(move |(number, folder)| (format!("{name}-{number}"), folder.clone()))
         });
-        let folders = folders.collect();
+        let folders = folders.collect_map();
         Arc::new(Self { path: path.to_owned(), view: Arc::clone(view), folders, stats: DiskStats::default() })
     }
 

@@ -8,6 +8,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_security::authorization::acl::{PatternFilter, WILDCARD_PRINCIPAL};
 use klamm_security::authorization::{AclFilter, Operation};
+use klamm_types::Collect as _;
 use serde_json::{Value, json};
 
 use super::decision::{Decision, Evaluator};
@@ -112,7 +113,7 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
     });
     let requested: Vec<(Resource, Operation)> = requested.collect();
     block_on(0, async {
-        let resources: BTreeSet<&Resource> = requested.iter().map(|(resource, _)| resource).collect();
+        let resources: BTreeSet<&Resource> = requested.iter().map(|(resource, _)| resource).collect_set();
         let filters: Vec<AclFilter<'_>> = resources.into_iter().map(Resource::matching_filter).collect();
         let (entries, authorizer) = with_authorizer(&options.connection, &filters, output).await?;
         let knows_super_users = authorizer.is_some();
@@ -154,7 +155,7 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
 
 /// Lists the host-specific entries that were not evaluated.
 fn report_host_specific<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Output) {
-    for entry in entries.collect::<BTreeSet<_>>() {
+    for entry in entries.collect_set() {
         output.info(format_args!("not evaluated without '--host ADDRESS': {entry}"));
     }
 }
@@ -168,7 +169,7 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let (entries, authorizer) = with_authorizer(&options.connection, &filters, output).await?;
         let is_super_user = authorizer.is_some_and(|it| it.super_users.contains(who));
         let evaluator = Evaluator::new(&entries, options.host);
-        let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect();
+        let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect_set();
         // Grouped by the deciding entry, so that an ACL for all operations takes one line.
         let mut accesses: BTreeMap<(&Resource, Entry), Vec<Operation>> = BTreeMap::new();
         for resource in resources {

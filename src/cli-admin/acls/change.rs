@@ -8,6 +8,7 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_security::authorization::acl::{ANY, Permission};
 use klamm_security::authorization::{AclFilter, Operation, ResourceType, check_range};
+use klamm_types::Collect as _;
 
 use super::decision::{Decision, Evaluator};
 use super::entry::Entry;
@@ -159,9 +160,9 @@ fn add(
         host: host.clone(),
     };
     let entries: Entries =
-        hosts.iter().flat_map(|host| operations.iter().map(move |pair| entry(pair, host))).collect();
+        hosts.iter().flat_map(|host| operations.iter().map(move |pair| entry(pair, host))).collect_set();
     args.connection.for_changing(output, async |cluster, output| {
-        let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect();
+        let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect_set();
         let filters: Vec<AclFilter<'_>> = resources.into_iter().map(Resource::matching_filter).collect();
         let mut all = of_cluster(&cluster, &filters, output).await?;
         let new: Vec<&Entry> = entries.difference(&all).collect();
@@ -215,7 +216,7 @@ fn warn_still_denied(given: &Entries, all: &Entries, output: &mut Output) {
 
 /// Warns about revoked permissions that other entries still grant.
 fn warn_still_allowed(taken: &[&Entry], left: &Entries, output: &mut Output) {
-    let taken: Entries = taken.iter().map(|entry| (*entry).clone()).collect();
+    let taken: Entries = taken.iter().map(|entry| (*entry).clone()).collect_set();
     for (host, entries) in by_host(&taken) {
         let evaluator = Evaluator::new(left, host);
         for entry in entries.iter().filter(|entry| entry.permission == Permission::Allow) {
@@ -257,7 +258,7 @@ pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<E
         let is_selected = |entry: &&Entry| {
             selection.names(entry) && args.host.as_ref().is_none_or(|host| *host == entry.host)
         };
-        let matching: Entries = all.iter().filter(is_selected).cloned().collect();
+        let matching: Entries = all.iter().filter(is_selected).cloned().collect_set();
         let (selected, denials): (Vec<&Entry>, Vec<&Entry>) =
             matching.iter().partition(|entry| args.denials || entry.permission == Permission::Allow);
         if executes && !selected.is_empty() {

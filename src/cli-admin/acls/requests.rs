@@ -11,6 +11,7 @@ use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_config::STANDARD_AUTHORIZER;
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::{AclFilter, Authorizer};
+use klamm_types::Collect as _;
 
 use super::entry::Entry;
 
@@ -31,7 +32,7 @@ pub(super) async fn of_target(
             )
         })?;
         let found = image.acls().iter().filter(|(_, acl)| filters.iter().any(|filter| filter.matches(acl)));
-        return Ok(found.map(|(_, acl)| Entry::from(&acl)).collect());
+        return Ok(found.map(|(_, acl)| Entry::from(&acl)).collect_set());
     }
     of_cluster(&connection.cluster(output).await?, filters, output).await
 }

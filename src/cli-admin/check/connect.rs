@@ -8,7 +8,7 @@ use klamm_client::{
     ConnectionError, FailedStep, ReachedBroker, Step, check_broker, tunnel_advice,
 };
 use klamm_protocol::messages::metadata_request::MetadataRequest;
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, Collect as _};
 use tokio::task::JoinSet;
 
 use super::report::{Finding, Report};
@@ -70,7 +70,7 @@ pub(super) async fn check_brokers(
         });
     }
     let mut ends: BTreeMap<BrokerId, Option<ConnectionCheck>> =
-        approaches.join_all().await.into_iter().collect();
+        approaches.join_all().await.into_iter().collect_map();
     let advice = advice_if_unreachable(bootstrap, home, &ends, options);
     let mut reached = ReachableBrokers::new();
     for (id, broker) in &cluster.brokers {

@@ -7,7 +7,7 @@ use klamm_client::{ClusterMetadata, Connection};
 use klamm_config::{InternalTopic, REPLICAS};
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use klamm_types::{BrokerId, abbreviated_to, plural, suggest};
+use klamm_types::{BrokerId, Collect as _, abbreviated_to, plural, suggest};
 
 use super::connect::ReachableBrokers;
 use crate::disks::{self, Disk};
@@ -42,7 +42,7 @@ pub(super) async fn warnings(
         let describe = suggest!("topics describe --offline");
         warnings.push(format!("{count}: {names}; {describe} shows the replicas"));
     }
-    let brokers = down.iter().chain(metadata.brokers.keys()).collect::<BTreeSet<_>>().len();
+    let brokers = down.iter().chain(metadata.brokers.keys()).collect_set().len();
     warnings.extend(single_replicas(metadata, brokers));
     warnings
 }
@@ -73,7 +73,7 @@ async fn disks_by_broker(
     metadata: &ClusterMetadata,
 ) -> BTreeMap<BrokerId, Vec<Disk>> {
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
-    let mut disks: BTreeMap<_, _> = metadata.brokers.keys().map(|&broker| (broker, Vec::new())).collect();
+    let mut disks = metadata.brokers.keys().map(|&broker| (broker, Vec::new())).collect_map();
     for (&broker, connection) in reached {
         if let Ok(response) = connection.call(&request).await {
             disks.insert(broker, response.results.iter().map(Disk::from).collect());
@@ -92,5 +92,5 @@ async fn fenced_brokers(home: &Connection) -> BTreeSet<BrokerId> {
         .iter()
         .filter(|broker| broker.is_fenced)
         .map(|broker| BrokerId(broker.broker_id))
-        .collect()
+        .collect_set()
 }

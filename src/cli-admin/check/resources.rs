@@ -10,7 +10,7 @@ use klamm_client::{ClientError, ClientOptions, Connection, Retry, TopicMetadata,
 use klamm_directory::suggestions::partition_hint;
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
-use klamm_types::{BrokerId, plural, suggest};
+use klamm_types::{BrokerId, Collect as _, plural, suggest};
 
 use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
@@ -52,7 +52,7 @@ pub(super) async fn topic(
         return report.add(&Finding::failed(step, missing, None));
     }
     topic.metadata.partitions.retain(|it| selected.names(name, it.partition));
-    report.add(&evaluate_leaders(name, who, &topic.metadata, &reached.keys().copied().collect()))?;
+    report.add(&evaluate_leaders(name, who, &topic.metadata, &reached.keys().copied().collect_set()))?;
     if topic.metadata.error == ErrorCode::None && topic.operations.is_known() {
         report.add(&evaluate_permissions(name, who, topic.operations, consumes))?;
     }

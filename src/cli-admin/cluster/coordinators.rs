@@ -6,7 +6,7 @@ use klamm_client::admin::TransactionFilter;
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata};
 use klamm_coordinator::group_partition;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, SHARE_STATE_TOPIC};
+use klamm_types::{BrokerId, Collect as _, SHARE_STATE_TOPIC};
 
 /// How many group names are tried for each partition.
 const NAMES_PER_PARTITION: i32 = 100;
@@ -39,7 +39,7 @@ async fn check_share_coordinator(
     let Some(topic) = metadata.topics.get(SHARE_STATE_TOPIC) else { return Ok(()) };
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let led = topic.partitions.iter().filter(|partition| partition.leader == Some(broker));
-    let mut remaining: BTreeSet<i32> = led.map(|partition| partition.partition).collect();
+    let mut remaining: BTreeSet<i32> = led.map(|partition| partition.partition).collect_set();
     for number in 0..count.saturating_mul(NAMES_PER_PARTITION) {
         if remaining.is_empty() {
             break;

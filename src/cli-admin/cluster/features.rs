@@ -7,7 +7,7 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::admin::{FeatureUpdate, UpgradeType};
 use klamm_client::{ClientError, Cluster};
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, Collect as _};
 use serde_json::json;
 
 /// Show the finalized level of each feature, and the levels that the brokers support.
@@ -94,7 +94,7 @@ async fn describe_features(
     cluster: &Cluster,
 ) -> Result<(BTreeMap<String, Feature>, BTreeSet<i32>), ClientError> {
     let mut features: BTreeMap<String, Feature> = BTreeMap::new();
-    let brokers: BTreeSet<i32> = cluster.latest().brokers.keys().map(|id| id.0).collect();
+    let brokers: BTreeSet<i32> = cluster.latest().brokers.keys().map(|id| id.0).collect_set();
     let mut newest = i64::MIN;
     for &broker in &brokers {
         let response = cluster.api_versions(BrokerId(broker)).await?;
@@ -127,7 +127,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                     .ranges
                     .iter()
                     .map(|(id, (min, max))| (id.to_string(), json!({ "min": min, "max": max })))
-                    .collect();
+                    .collect_map();
                 output.json(&json!({
                     "feature": name,
                     "level": feature.level,

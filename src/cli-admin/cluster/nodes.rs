@@ -6,7 +6,7 @@ use klamm_cli_base::output::{Output, Severity, Table};
 use klamm_cli_base::programs::{self, Program};
 use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker, concurrently};
 use klamm_client::{Cluster, ClusterMetadata, Topics};
-use klamm_types::{BrokerId, suggest};
+use klamm_types::{BrokerId, Collect as _, suggest};
 use serde_json::json;
 
 /// Show the nodes of the cluster: address, rack, state, role and program.
@@ -93,7 +93,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
         };
         let voters = quorum.iter().flat_map(Quorum::voters).map(|voter| (voter.id, voter.address.clone()));
-        let nodes = registered.keys().map(|&id| (id, None)).chain(voters).collect();
+        let nodes = registered.keys().map(|&id| (id, None)).chain(voters).collect_map();
         let checked = registered.values().filter(|broker| args.fail_if_fenced && !broker.is_fenced);
         let (programs, silent) =
             tokio::join!(programs::of_nodes(&cluster, &nodes), silent(&cluster, checked));

@@ -13,7 +13,7 @@ use klamm_client::admin::{ConfigResource, LogDir, Quorum};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, abbreviated_to, suggest};
+use klamm_types::{BrokerId, Collect as _, abbreviated_to, suggest};
 use tokio::task::JoinSet;
 
 use super::coordinators;
@@ -81,7 +81,7 @@ impl Snapshot {
         let (_, registered) = cluster.registered_brokers().await?;
         let mut snapshot = Self {
             metadata,
-            brokers: registered.keys().copied().collect(),
+            brokers: registered.keys().copied().collect_set(),
             quorum: None,
             responding: BTreeSet::new(),
             lagging_voters: BTreeSet::new(),
@@ -120,7 +120,7 @@ impl Snapshot {
             let mut own = partitions(&self.metadata).filter(|(_, it)| it.replicas.contains(&BrokerId(*id)));
             own.any(|(_, it)| it.leader.is_none() || !it.in_sync.contains(&BrokerId(*id)))
         };
-        self.disk_troubles.iter().map(|trouble| trouble.broker).filter(is_held_up).collect()
+        self.disk_troubles.iter().map(|trouble| trouble.broker).filter(is_held_up).collect_set()
     }
 
     pub(crate) fn has_other_node_than(&self, id: i32) -> bool {
@@ -171,7 +171,7 @@ impl Snapshot {
             }
         }
         let mut unsettled = Unsettled::of(&metadata);
-        for (id, view) in pending.join_all().await.into_iter().collect::<BTreeMap<_, _>>() {
+        for (id, view) in pending.join_all().await.into_iter().collect_map() {
             match view {
                 Ok(mut view) => {
                     self.responding.insert(id);
@@ -333,7 +333,7 @@ impl Unsettled {
     fn of(metadata: &ClusterMetadata) -> Self {
         let named = |is_it: fn(&PartitionMetadata) -> bool| {
             let found = partitions(metadata).filter(|(_, partition)| is_it(partition));
-            found.map(|(topic, partition)| format!("{topic}-{}", partition.partition)).collect()
+            found.map(|(topic, partition)| format!("{topic}-{}", partition.partition)).collect_set()
         };
         Self {
             leaderless: named(|it| it.leader.is_none()),
@@ -387,8 +387,8 @@ pub(crate) async fn topic_configs(
     for configs in cluster.describe_configs(broker, &resources).await?.iter().filter(|it| !it.is_missing()) {
         configs.check(format_args!("the configuration of topic {}", configs.name))?;
         let values = match only {
-            Some(_) => configs.values().map(owned).collect(),
-            None => configs.values_from(ConfigSource::DynamicTopicConfig).map(owned).collect(),
+            Some(_) => configs.values().map(owned).collect_map(),
+            None => configs.values_from(ConfigSource::DynamicTopicConfig).map(owned).collect_map(),
         };
         found.insert(configs.name.clone(), values);
     }

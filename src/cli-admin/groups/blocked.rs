@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klamm_cli_base::groups::view::Progress;
 use klamm_client::IsolationLevel;
 use klamm_client::admin::{LATEST, TransactionFilter};
-use klamm_types::{Offset, TopicName, TopicPartition, duration_of_ms, print_duration, suggest};
+use klamm_types::{Collect as _, Offset, TopicName, TopicPartition, duration_of_ms, print_duration, suggest};
 
 use super::source::Source as Groups;
 use crate::transactions::hanging::is_tracked;
@@ -28,7 +28,7 @@ pub(super) async fn name_transactions(
         Groups::Directory(stored) => Source::of_directory(Arc::clone(&stored.directory)),
     };
     let lagging = progress.iter().filter(|one| one.lag.is_some_and(|lag| lag > 0));
-    let ends = lagging.filter_map(|one| partition_of(one).zip(one.end)).collect();
+    let ends = lagging.filter_map(|one| partition_of(one).zip(one.end)).collect_map();
     let stable = last_stable_offsets(&source, ends).await;
     let mut messages = Vec::new();
     for one in progress.iter_mut().filter(|one| one.lag.is_some_and(|lag| lag > 0)) {
@@ -90,14 +90,14 @@ async fn last_stable_offsets(
                 .offsets_at(&Vec::from_iter(ends.into_keys()), LATEST, IsolationLevel::ReadCommitted)
                 .await
                 .into_iter();
-            found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
+            found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect_map()
         }
         Source::Directory(files) => {
             let stable = ends.into_iter().filter_map(|(partition, end)| {
                 let stable = files.directory.last_stable_offset(&partition, Offset(end)).ok()?;
                 Some((partition, stable.0))
             });
-            stable.collect()
+            stable.collect_map()
         }
     }
 }

@@ -10,7 +10,7 @@ use klamm_cli_base::groups::view::Progress;
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_types::{Clock, SystemClock, print_duration};
+use klamm_types::{Clock, Collect as _, SystemClock, print_duration};
 use serde_json::json;
 
 use super::blocked::name_transactions;
@@ -122,12 +122,13 @@ async fn report_lag(
     let blocked = name_transactions(source, &mut all, now_ms).await;
     blocked.iter().for_each(|message| output.warn(message));
     source.add_ages(&mut all, now_ms).await;
-    let mut totals: Totals<'_> = views.iter().map(|view| (view.group.as_str(), Total::default())).collect();
+    let mut totals: Totals<'_> =
+        views.iter().map(|view| (view.group.as_str(), Total::default())).collect_map();
     for one in &all {
         totals.entry(&one.group).or_default().add(one);
     }
     let by_group = all.chunk_by(|a, b| a.group == b.group).map(|rows| (rows[0].group.as_str(), rows));
-    let by_group: BTreeMap<&str, &[Progress]> = by_group.collect();
+    let by_group: BTreeMap<&str, &[Progress]> = by_group.collect_map();
     if args.groups.is_empty() && !args.topic.is_empty() {
         // With --topic and no group names, show only the groups that use these topics.
         totals.retain(|group, _| by_group.contains_key(group));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_client::Committed;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Collect as _, TopicName, TopicPartition};
 use serde::Deserialize;
 
 use super::csv::{self, Row};
@@ -43,7 +43,7 @@ pub struct FileOffsets {
 /// The error names the invalid line, or lists the file's groups if `group` is not among them.
 pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
     let lines = parse_lines(text)?;
-    let groups: BTreeSet<&str> = lines.iter().filter_map(|(_, line)| line.group.as_deref()).collect();
+    let groups: BTreeSet<&str> = lines.iter().filter_map(|(_, line)| line.group.as_deref()).collect_set();
     let is_one = groups.len() == 1;
     if groups.len() > 1 && !groups.contains(group) && lines.iter().all(|(_, line)| line.group.is_some()) {
         let names: Vec<&str> = groups.into_iter().collect();

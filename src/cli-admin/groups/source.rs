@@ -19,7 +19,7 @@ use klamm_directory::groups::StoredGroups;
 use klamm_directory::unread;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::InFlight;
-use klamm_types::{Order as _, TopicName, TopicPartition};
+use klamm_types::{Collect as _, Order as _, TopicName, TopicPartition};
 
 /// A new leader's high watermark may be below a committed offset until its followers have fetched once.
 const HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(500);
@@ -188,7 +188,7 @@ impl Source {
                     }
                     let offsets =
                         group.offsets.iter().map(|(partition, one)| (partition.clone(), Ok(one.clone())));
-                    GroupOffsets { committed: offsets.collect(), ..Default::default() }
+                    GroupOffsets { committed: offsets.collect_map(), ..Default::default() }
                 };
                 groups.iter().map(of).map(Ok).collect()
             }
@@ -238,7 +238,7 @@ impl Source {
 
     /// Filters out deleted partitions, whose lookups would be retried until the timeout.
     async fn existing(&self, partitions: &[TopicPartition]) -> anyhow::Result<Vec<TopicPartition>> {
-        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect_set();
         let counts = self.partitions_of(&names.into_iter().collect::<Vec<_>>()).await?;
         let exists = |partition: &&TopicPartition| {
             counts.get(partition.topic.as_str()).is_some_and(|of| of.contains(&partition.partition))
@@ -258,11 +258,11 @@ impl Source {
                 let numbers = usable.map(|(name, topic)| {
                     (name.clone(), topic.partitions.iter().map(|partition| partition.partition).collect())
                 });
-                Ok(numbers.collect())
+                Ok(numbers.collect_map())
             }
             Self::Directory(stored) => {
                 let of = |topic: &&str| Some(((*topic).to_owned(), stored.directory.partitions_of(topic)?));
-                Ok(topics.iter().filter_map(of).collect())
+                Ok(topics.iter().filter_map(of).collect_map())
             }
         }
     }
@@ -290,7 +290,7 @@ impl Source {
                     let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
                     (partition.clone(), offset.map_err(|error| in_one_line(&error)))
                 };
-                return partitions.iter().map(of).collect();
+                return partitions.iter().map(of).collect_map();
             }
         };
         let offset = |(partition, found): (TopicPartition, Result<FoundOffset, ClientError>)| {
@@ -298,7 +298,7 @@ impl Source {
             let offset = offset.map_err(|error| error.naming(&partition));
             (partition, offset)
         };
-        found.into_iter().map(offset).collect()
+        found.into_iter().map(offset).collect_map()
     }
 
     /// Rereads the end offsets of partitions whose committed offset is beyond the high watermark. That can lag briefly
@@ -310,14 +310,14 @@ impl Source {
             Self::Cluster(cluster) => {
                 cluster.options().clock.wait(HIGH_WATERMARK_DELAY).await;
                 let ends = self.offsets(&partitions, LATEST).await;
-                ends.into_iter().filter_map(|(partition, end)| Some((partition, end.ok()?))).collect()
+                ends.into_iter().filter_map(|(partition, end)| Some((partition, end.ok()?))).collect_map()
             }
             Self::Directory(stored) => {
                 let end = |partition: TopicPartition| {
                     let log = stored.directory.current_log(&partition).ok()??;
                     Some((partition, log.log_end_offset().ok()?.0))
                 };
-                partitions.into_iter().filter_map(end).collect()
+                partitions.into_iter().filter_map(end).collect_map()
             }
         }
     }
@@ -341,14 +341,14 @@ impl Source {
             of_groups.push((group, partitions, committed, lags));
         }
         let all: BTreeSet<&TopicPartition> =
-            of_groups.iter().flat_map(|(_, partitions, ..)| partitions).collect();
+            of_groups.iter().flat_map(|(_, partitions, ..)| partitions).collect_set();
         let all: Vec<TopicPartition> = all.into_iter().cloned().collect();
         let (mut bounds, some_failed) = self.bounds(&all, output).await?;
         let committed = of_groups.iter().flat_map(|(_, _, committed, _)| committed);
         let beyond = committed.filter(|(partition, committed)| {
             bounds.get(partition).is_some_and(|(_, end)| committed.offset > *end)
         });
-        let beyond: BTreeSet<TopicPartition> = beyond.map(|(partition, _)| partition.clone()).collect();
+        let beyond: BTreeSet<TopicPartition> = beyond.map(|(partition, _)| partition.clone()).collect_set();
         for (partition, end) in self.last_ends(&beyond).await {
             bounds.entry(partition).and_modify(|(_, known)| *known = end.max(*known));
         }
@@ -419,7 +419,7 @@ fn partitions_of(
     group: &GroupView,
     committed: &BTreeMap<TopicPartition, Committed>,
 ) -> BTreeSet<TopicPartition> {
-    let mut partitions: BTreeSet<TopicPartition> = committed.keys().cloned().collect();
+    let mut partitions: BTreeSet<TopicPartition> = committed.keys().cloned().collect_set();
     for (topic, numbers) in group.members.iter().flat_map(|member| &member.assignment) {
         let Ok(topic) = TopicName::new(topic) else { continue };
         partitions.extend(numbers.iter().map(|&number| TopicPartition::new(topic.clone(), number)));

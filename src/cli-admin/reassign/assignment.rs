@@ -13,7 +13,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand, no_such_topic};
 use klamm_cli_base::text_file;
 use klamm_client::ClusterMetadata;
-use klamm_types::{Order as _, TopicName, TopicPartition};
+use klamm_types::{Collect as _, Order as _, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::Targets;
@@ -120,7 +120,7 @@ impl RequestedAssignments {
     }
 
     pub(super) fn partitions_in_files(&self) -> BTreeSet<TopicPartition> {
-        self.targets.keys().cloned().collect()
+        self.targets.keys().cloned().collect_set()
     }
 
     /// Expands the assignments to single partitions. Reports partitions that do not exist; the flag is false if there

@@ -7,7 +7,7 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::Partitions;
 use klamm_client::admin::Reassignment;
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 use serde_json::json;
 
 use super::ids;
@@ -97,7 +97,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         if args.execute && !args.preserve_throttles {
             let removal =
-                ThrottleRemoval::prepare(&cluster, in_progress.into_keys().collect(), |_| false).await;
+                ThrottleRemoval::prepare(&cluster, in_progress.into_keys().collect_set(), |_| false).await;
             removal.run(&cluster, output).await?;
         }
         if !args.execute {

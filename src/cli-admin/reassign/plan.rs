@@ -12,7 +12,7 @@ use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{Reassignment, RegisteredBroker};
 use klamm_client::planner::{self, Balance, Broker, CurrentAssignment, PlanOptions, Role};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
-use klamm_types::{BrokerId, TopicPartition, plural};
+use klamm_types::{BrokerId, Collect as _, TopicPartition, plural};
 
 use super::assignment::to_json;
 use super::retention::warn_of_shorter;
@@ -138,7 +138,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             .iter()
             .filter(is_awaited)
             .map(|one| (one.partition.clone(), one.replicas.clone()))
-            .collect();
+            .collect_map();
         targets.extend(changes.iter().map(|change| (change.partition.clone(), change.to.clone())));
         output
             .json(&to_json(targets.iter().map(|(partition, replicas)| (partition, replicas.as_slice()))))?;
@@ -237,7 +237,7 @@ fn roles(
 ) -> anyhow::Result<Vec<Broker>> {
     let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
     let holders = partitions.flat_map(|one| &one.replicas).map(|id| id.0);
-    let unregistered: BTreeSet<i32> = holders.filter(|id| !registered.contains_key(id)).collect();
+    let unregistered: BTreeSet<i32> = holders.filter(|id| !registered.contains_key(id)).collect_set();
     for id in args.decommission.iter().filter(|id| !unregistered.contains(id)).chain(&args.brokers) {
         if !registered.contains_key(id) {
             let there: Vec<i32> = registered.keys().copied().collect();
@@ -288,7 +288,7 @@ async fn placed(
         Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
     };
     let (selected, complete) = expand(topics, of_topic, output);
-    let selected: BTreeSet<TopicPartition> = selected.into_iter().collect();
+    let selected: BTreeSet<TopicPartition> = selected.into_iter().collect_set();
     let mut placed = Vec::new();
     for topic in metadata.topics.values() {
         let Ok(name) = klamm_types::TopicName::new(&topic.name) else { continue };
@@ -323,5 +323,5 @@ async fn placed(
 fn unmeasured(placed: &[CurrentAssignment], sizes: &Sizes) -> BTreeSet<i32> {
     let is_silent = |id: &i32| !sizes.disks.contains_key(id);
     let unknown = placed.iter().filter(|one| one.size_bytes == 0 && one.replicas.iter().all(is_silent));
-    unknown.flat_map(|one| one.replicas.iter().copied()).collect()
+    unknown.flat_map(|one| one.replicas.iter().copied()).collect_set()
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::output::Output;
 use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_types::{BrokerId, Order as _, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, Order as _, TopicPartition};
 
 use super::Targets;
 use super::blockers::awaited;
@@ -91,7 +91,7 @@ impl<'a> Queue<'a> {
                 || awaited(&snapshot.replicas(partition), target).any(|id| !snapshot.is_alive(id))
         });
         due.extend(others.into_iter().take(self.moving_max.saturating_sub(moving_count + resumed_count)));
-        due.into_iter().map(|(partition, target)| (partition.clone(), target.clone())).collect()
+        due.into_iter().map(|(partition, target)| (partition.clone(), target.clone())).collect_map()
     }
 }
 

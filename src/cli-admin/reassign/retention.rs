@@ -6,7 +6,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::admin::{ConfigResource, Configs, concurrently};
 use klamm_client::{Cluster, ClusterMetadata};
 use klamm_config::{CLEANUP_POLICY, RETENTION_KEYS, deletes_more};
-use klamm_types::{BrokerId, abbreviated_list, suggest};
+use klamm_types::{BrokerId, Collect as _, abbreviated_list, suggest};
 
 use super::Targets;
 use crate::disks::RESPONSE_TIMEOUT;
@@ -81,8 +81,8 @@ async fn settings_by_broker(
                 all = cluster.describe_configs(Some(BrokerId(broker)), &resources) => all.unwrap_or_default(),
                 () = cluster.clock().wait(RESPONSE_TIMEOUT) => Vec::new(),
             };
-            (broker, all.into_iter().map(|configs| (configs.name.to_string(), configs)).collect())
+            (broker, all.into_iter().map(|configs| (configs.name.to_string(), configs)).collect_map())
         }
     });
-    described.await.into_iter().collect()
+    described.await.into_iter().collect_map()
 }

@@ -13,7 +13,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{TopicPartition, plural, suggest};
+use klamm_types::{Collect as _, TopicPartition, plural, suggest};
 
 use super::assignment::{self, RequestedAssignments, Source};
 use super::blockers::awaited;
@@ -122,7 +122,7 @@ async fn execute(
     has_started: &Cell<bool>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let topics: BTreeSet<String> = requested.topics().into_iter().collect();
+    let topics: BTreeSet<String> = requested.topics().into_iter().collect_set();
     let snapshot = Snapshot::at(cluster, &topics).await?;
     let directories = requested.directories.clone();
     let planned = requested.partitions_in_files();
@@ -145,7 +145,7 @@ async fn execute(
     }
     let moving = moving(&snapshot, &targets);
     has_started.set(true);
-    let mut removal = ThrottleRemoval::prepare(cluster, targets.keys().cloned().collect(), |it| {
+    let mut removal = ThrottleRemoval::prepare(cluster, targets.keys().cloned().collect_set(), |it| {
         states[it] == State::NotStarted
     })
     .await;
@@ -187,7 +187,7 @@ async fn check(
 ) -> Result<bool, ClientError> {
     let (_, registered) = cluster.registered_brokers().await?;
     let to_begin = targets.iter().filter(|(partition, _)| states[*partition] == State::NotStarted);
-    let named: BTreeSet<i32> = to_begin.flat_map(|(_, target)| target).copied().collect();
+    let named: BTreeSet<i32> = to_begin.flat_map(|(_, target)| target).copied().collect_set();
     let alive = snapshot.metadata.brokers.keys().copied().filter(|broker| named.contains(&broker.0));
     let cordoned = Sizes::query(cluster, alive.collect::<Vec<_>>(), []).await.cordoned;
     for id in &cordoned {
@@ -236,7 +236,7 @@ fn warn_of_fewer_replicas(
         states[*partition] == State::NotStarted
             && targets[*partition].len() < snapshot.replicas(partition).len()
     };
-    let reduced: BTreeSet<TopicPartition> = targets.keys().filter(has_fewer).cloned().collect();
+    let reduced: BTreeSet<TopicPartition> = targets.keys().filter(has_fewer).cloned().collect_set();
     if let Some(first) = reduced.first() {
         let others = match reduced.len() - 1 {
             0 => String::new(),
@@ -257,7 +257,7 @@ fn write_rollback(
     targets: &Targets,
     output: &mut Output,
 ) -> anyhow::Result<()> {
-    let before: Targets = targets.keys().map(|it| (it.clone(), snapshot.replicas_before(it))).collect();
+    let before: Targets = targets.keys().map(|it| (it.clone(), snapshot.replicas_before(it))).collect_map();
     let file = match std::fs::File::create_new(path) {
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
             let saved = assignments_in(Path::new(path))

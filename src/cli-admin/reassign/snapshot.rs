@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klamm_client::admin::{LogDir, Reassignment};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata};
-use klamm_types::{BrokerId, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, TopicPartition};
 
 use super::Targets;
 use crate::disks::{Disk, RESPONSE_TIMEOUT};
@@ -143,7 +143,7 @@ impl Snapshot {
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         let metadata = cluster.checked_metadata(&names).await?;
         let concerned: BTreeSet<i32> =
-            ongoing.values().flat_map(|one| one.replicas.iter().copied()).collect();
+            ongoing.values().flat_map(|one| one.replicas.iter().copied()).collect_set();
         let alive = metadata.brokers.keys().copied().filter(|broker| concerned.contains(&broker.0));
         let sizes = if ongoing.is_empty() {
             Sizes::default()
@@ -210,7 +210,7 @@ impl State {
             None if snapshot.replicas(partition) == *target => Self::Done,
             None => Self::NotStarted,
         };
-        targets.iter().map(|(partition, target)| (partition.clone(), state(partition, target))).collect()
+        targets.iter().map(|(partition, target)| (partition.clone(), state(partition, target))).collect_map()
     }
 }
 

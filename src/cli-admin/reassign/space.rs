@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
 use klamm_storage::disk::DiskSpace;
-use klamm_types::{BrokerId, ByteSize};
+use klamm_types::{BrokerId, ByteSize, Collect as _};
 
 use super::Targets;
 use super::queue::moving;
@@ -59,8 +59,7 @@ pub(super) async fn measure_and_warn(
     let alive =
         Vec::from_iter(concerned.into_iter().filter(|id| snapshot.is_alive(**id)).map(|id| BrokerId(*id)));
     let sizes =
-        Sizes::query(cluster, alive, targets.keys().chain(snapshot.ongoing.keys()).collect::<BTreeSet<_>>())
-            .await;
+        Sizes::query(cluster, alive, targets.keys().chain(snapshot.ongoing.keys()).collect_set()).await;
     let measured = Snapshot { sizes, ..snapshot.clone() };
     warnings(&measured, targets).iter().for_each(|warning| output.warn(warning));
 }
@@ -68,7 +67,7 @@ pub(super) async fn measure_and_warn(
 /// One for each broker to which `targets` adds more than fits beside the other moves in `snapshot`.
 pub(super) fn warnings(snapshot: &Snapshot, targets: &Targets) -> Vec<String> {
     let receivers = BTreeSet::from_iter(moving(snapshot, targets).into_iter().flat_map(|one| one.adding));
-    let mut all: Targets = snapshot.ongoing.iter().map(|(it, one)| (it.clone(), one.target())).collect();
+    let mut all: Targets = snapshot.ongoing.iter().map(|(it, one)| (it.clone(), one.target())).collect_map();
     all.extend(targets.clone());
     let (mut incoming, mut outgoing) = (BTreeMap::<i32, u64>::new(), BTreeMap::<i32, u64>::new());
     for (partition, target) in &all {

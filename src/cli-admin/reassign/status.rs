@@ -8,7 +8,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::expand_in_cluster;
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_types::{ByteSize, TopicPartition};
+use klamm_types::{ByteSize, Collect as _, TopicPartition};
 use serde_json::json;
 
 use super::assignment::{RequestedAssignments, Source};
@@ -76,7 +76,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (topics, targets, complete) = if has_plan {
-            let topics: BTreeSet<String> = requested.topics().into_iter().collect();
+            let topics: BTreeSet<String> = requested.topics().into_iter().collect_set();
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
             let metadata = cluster.checked_metadata(&names).await?;
             let (targets, complete) = requested.resolve(&metadata, output)?;
@@ -86,8 +86,12 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let complete = named.is_empty() || expand_in_cluster(&cluster, &named, output).await?.1;
             let mut all = cluster.list_reassignments().await?;
             all.retain(|it, _| selector::selects(&selectors, it.topic.as_str(), it.partition));
-            let topics = all.keys().map(|partition| partition.topic.to_string()).collect();
-            (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), complete)
+            let topics = all.keys().map(|partition| partition.topic.to_string()).collect_set();
+            (
+                topics,
+                all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect_map(),
+                complete,
+            )
         };
         let snapshot = Snapshot::at(&cluster, &topics).await?;
         if let Some(deleted) =

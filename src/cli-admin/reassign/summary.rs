@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::planner::{Balance, Broker, Change, CurrentAssignment, Role, are_uneven};
-use klamm_types::{ByteSize, Order as _, TopicPartition};
+use klamm_types::{ByteSize, Collect as _, Order as _, TopicPartition};
 
 use super::ids;
 use super::snapshot::Sizes;
@@ -80,9 +80,9 @@ struct BrokerLoad {
 
 fn loads(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change]) -> BTreeMap<i32, BrokerLoad> {
     let mut shares: BTreeMap<i32, BrokerLoad> =
-        brokers.iter().map(|broker| (broker.id, BrokerLoad::default())).collect();
+        brokers.iter().map(|broker| (broker.id, BrokerLoad::default())).collect_map();
     let changed: BTreeMap<&TopicPartition, &Change> =
-        changes.iter().map(|change| (&change.partition, change)).collect();
+        changes.iter().map(|change| (&change.partition, change)).collect_map();
     for one in placed {
         let change = changed.get(&one.partition);
         let after = change.map_or(&one.replicas, |change| &change.to);

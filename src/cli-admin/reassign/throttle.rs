@@ -10,7 +10,7 @@ use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource, Configs
 use klamm_client::{BrokerError, ClientError, Cluster, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ApiKey;
-use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition};
+use klamm_types::{BrokerId, ByteSize, Collect as _, TopicName, TopicPartition};
 
 /// The sides of a throttle.
 pub(super) const LEADER: usize = 0;
@@ -206,10 +206,13 @@ pub(super) async fn set(
     rate: Rate,
     moving: &[Moving],
 ) -> Result<BTreeSet<BrokerId>, ClientError> {
-    let alive: BTreeSet<BrokerId> = cluster.latest().brokers.keys().copied().collect();
-    let concerned: BTreeSet<BrokerId> =
-        moving.iter().flat_map(|one| one.sources.iter().chain(&one.adding)).map(|&id| BrokerId(id)).collect();
-    let topics: BTreeSet<String> = moving.iter().map(|one| one.partition.topic.to_string()).collect();
+    let alive: BTreeSet<BrokerId> = cluster.latest().brokers.keys().copied().collect_set();
+    let concerned: BTreeSet<BrokerId> = moving
+        .iter()
+        .flat_map(|one| one.sources.iter().chain(&one.adding))
+        .map(|&id| BrokerId(id))
+        .collect_set();
+    let topics: BTreeSet<String> = moving.iter().map(|one| one.partition.topic.to_string()).collect_set();
     let there = Throttles::read(cluster, concerned.intersection(&alive).copied(), &topics).await?;
     let mut changes: BTreeMap<String, [Vec<String>; 2]> = BTreeMap::new();
     for one in moving {

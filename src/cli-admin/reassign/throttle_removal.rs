@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{ConfigChange, ConfigResource};
 use klamm_client::{ClientError, Cluster, Topics};
-use klamm_types::{BrokerId, ByteSize, TopicPartition, plural, suggest};
+use klamm_types::{BrokerId, ByteSize, Collect as _, TopicPartition, plural, suggest};
 
 use super::throttle::{Moving, RATES, REPLICAS, Rates, Throttles, without};
 
@@ -66,7 +66,7 @@ impl ThrottleRemoval {
             found.is_some_and(|found| !found.replicas.contains(broker)) && !ongoing.contains(partition)
         };
         let arrived: Partitions =
-            lists.listed(1).filter(|it| !has_left(it)).map(|(partition, _)| partition).collect();
+            lists.listed(1).filter(|it| !has_left(it)).map(|(partition, _)| partition).collect_set();
         for (partition, _) in lists.listed(0).filter(|it| has_left(it) && arrived.contains(&it.0)) {
             self.kept.remove(&partition);
             self.partitions.insert(partition);
@@ -202,9 +202,9 @@ async fn rates(cluster: &Cluster) -> Result<Rates, ClientError> {
 }
 
 async fn ongoing(cluster: &Cluster) -> Result<Partitions, ClientError> {
-    Ok(cluster.list_reassignments().await?.into_keys().collect())
+    Ok(cluster.list_reassignments().await?.into_keys().collect_set())
 }
 
 fn topics_of(partitions: &Partitions) -> BTreeSet<String> {
-    partitions.iter().map(|partition| partition.topic.to_string()).collect()
+    partitions.iter().map(|partition| partition.topic.to_string()).collect_set()
 }

@@ -8,7 +8,7 @@ use indicatif::{MultiProgress, ProgressBar};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{ByteSize, Clock, TopicPartition, plural, suggest};
+use klamm_types::{ByteSize, Clock, Collect as _, TopicPartition, plural, suggest};
 use serde_json::json;
 
 use super::queue::Queue;
@@ -82,14 +82,14 @@ impl<'a> Watch<'a> {
                 .keys()
                 .chain(queue.pending().keys())
                 .map(|partition| partition.topic.to_string())
-                .collect(),
+                .collect_set(),
             all: targets.len() + queue.pending().len(),
             queue,
             poll_interval: POLL_INTERVAL_MIN,
             waiting: targets
                 .into_iter()
                 .map(|(partition, target)| (partition, Waiting::new(target)))
-                .collect(),
+                .collect_map(),
             done_bytes: 0,
             stalls: Stalls::default(),
             throttles: Throttles::default(),
@@ -268,7 +268,7 @@ impl<'a> Watch<'a> {
         if now.saturating_sub(self.throttles_read) < STALL_THRESHOLD || self.waiting.is_empty() {
             return;
         }
-        let topics: BTreeSet<String> = self.waiting.keys().map(|it| it.topic.to_string()).collect();
+        let topics: BTreeSet<String> = self.waiting.keys().map(|it| it.topic.to_string()).collect_set();
         if let Ok(throttles) =
             Throttles::read(&self.cluster.briefly(), snapshot.sizes.answering(), &topics).await
         {

@@ -19,7 +19,7 @@ use klamm_config::{CLEANUP_POLICY, CleanupPolicy, ConfigSource};
 use klamm_directory::topic_defaults;
 use klamm_directory::{Directory, PartitionReader, unread};
 use klamm_record::BatchError;
-use klamm_types::{ByteSize, TopicName, TopicPartition, Uuid, duration_of_ms, print_duration};
+use klamm_types::{ByteSize, Collect as _, TopicName, TopicPartition, Uuid, duration_of_ms, print_duration};
 use serde::Serialize;
 
 /// Records are counted by reading them in topics up to this size, until the budget is spent.
@@ -193,7 +193,7 @@ pub(super) async fn of_cluster(cluster: &Cluster, topics: &[TopicView]) -> Vec<O
     let described = cluster.describe_configs(None, &resources).await;
     let described = or_report("the topics' settings", described).unwrap_or_default();
     let described: BTreeMap<&str, _> =
-        described.iter().map(|configs| (configs.name.as_str(), configs)).collect();
+        described.iter().map(|configs| (configs.name.as_str(), configs)).collect_map();
     let all: Vec<Vec<Position>> = topics.iter().map(positions).collect();
     let mut first_records = cluster.unread(&all.concat()).await.into_iter();
     let options = ConsumerOptions { retries_forever: false, ..ConsumerOptions::default() };

@@ -9,7 +9,9 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::topics::{self as view, PartitionView, TopicView};
 use klamm_client::Topics;
-use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, print_duration};
+use klamm_types::{
+    BrokerId, ByteSize, Collect as _, TopicName, TopicPartition, duration_of_ms, print_duration,
+};
 
 use super::overview::{self, Overview};
 use super::{Selected, Selection, keep_matching};
@@ -193,7 +195,7 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
             args.filter(&mut topics);
             let exit = print_descriptions(args, &topics, &selected, &errors, output)?;
             let replicas = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|one| &one.replicas);
-            let brokers: BTreeSet<BrokerId> = replicas.copied().map(BrokerId).collect();
+            let brokers: BTreeSet<BrokerId> = replicas.copied().map(BrokerId).collect_set();
             disks::query(&cluster, &metadata, brokers).await.iter().for_each(|trouble| output.warn(trouble));
             Ok(exit)
         }),

@@ -14,7 +14,9 @@ use klamm_cli_base::partitions::expand_in_cluster;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{Cluster, Topics};
-use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms, suggest};
+use klamm_types::{
+    BrokerId, Clock, Collect as _, SystemClock, TopicName, TopicPartition, duration_of_ms, suggest,
+};
 
 use super::requests::{ActiveProducer, TransactionDescription};
 use super::show::active_table;
@@ -159,7 +161,7 @@ pub(super) async fn known(
     source: &Source,
     open: &[ActiveProducer],
 ) -> anyhow::Result<(BTreeMap<i64, TransactionDescription>, Vec<anyhow::Error>)> {
-    let producers: BTreeSet<i64> = open.iter().map(|one| one.producer_id).collect();
+    let producers: BTreeSet<i64> = open.iter().map(|one| one.producer_id).collect_set();
     let mut known = BTreeMap::new();
     if producers.is_empty() {
         return Ok((known, Vec::new()));

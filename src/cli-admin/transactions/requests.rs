@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{BrokerId, Order as _, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, Order as _, TopicPartition};
 use serde::Serialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -78,7 +78,11 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<TransactionD
         coordinator: broker.0,
         timeout_ms: state.transaction_timeout_ms,
         started: (state.transaction_start_time_ms >= 0).then_some(state.transaction_start_time_ms),
-        partitions: state.topics.iter().map(|one| (one.topic.to_string(), one.partitions.clone())).collect(),
+        partitions: state
+            .topics
+            .iter()
+            .map(|one| (one.topic.to_string(), one.partitions.clone()))
+            .collect_map(),
     }))
 }
 

@@ -8,7 +8,7 @@ use klamm_protocol::messages::consumer_group_describe_response as consumer;
 use klamm_protocol::messages::describe_groups_response as classic;
 use klamm_protocol::messages::share_group_describe_response as share;
 use klamm_protocol::{ErrorCode, phrases};
-use klamm_types::{Boxed, BrokerId, Order as _};
+use klamm_types::{Boxed, BrokerId, Collect as _, Order as _};
 
 use super::streams;
 use super::view::{GroupListing, GroupView, MemberView};
@@ -103,7 +103,7 @@ async fn describe_consumer(group: &Group) -> Result<GroupView, ClientError> {
 fn consumer_member(member: &consumer::Member) -> MemberView {
     let by_topic = |assignment: &consumer::Assignment| {
         let topics = assignment.topic_partitions.iter();
-        topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())).collect()
+        topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())).collect_map()
     };
     let assignment: BTreeMap<String, Vec<i32>> = by_topic(&member.assignment);
     let target = by_topic(&member.target_assignment);
@@ -146,7 +146,9 @@ fn share_member(member: &share::Member) -> MemberView {
         rack: member.rack_id.as_ref().map(ToString::to_string),
         epoch: Some(member.member_epoch),
         topics: member.subscribed_topic_names.iter().map(ToString::to_string).collect(),
-        assignment: assigned.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())).collect(),
+        assignment: assigned
+            .map(|topic| (topic.topic_name.to_string(), topic.partitions.clone()))
+            .collect_map(),
         ..Default::default()
     }
 }

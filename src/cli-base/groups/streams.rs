@@ -2,6 +2,7 @@
 
 use klamm_client::{ClientError, Group};
 use klamm_protocol::messages::streams_group_describe_response::{Member, TaskIds};
+use klamm_types::Collect as _;
 
 use super::view::{GroupView, Inputs, MemberView, StreamsMember, Tasks};
 
@@ -26,7 +27,7 @@ pub(super) async fn describe(group: &Group) -> Result<GroupView, ClientError> {
 
 fn member_view(member: &Member, inputs: &Inputs) -> MemberView {
     let tasks = |ids: &[TaskIds]| -> Tasks {
-        ids.iter().map(|ids| (ids.subtopology_id.to_string(), ids.partitions.clone())).collect()
+        ids.iter().map(|ids| (ids.subtopology_id.to_string(), ids.partitions.clone())).collect_map()
     };
     let streams = StreamsMember {
         process: member.process_id.to_string(),

@@ -1,9 +1,10 @@
 //! Tables for people, and how they are made to fit a terminal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use klamm_observe::printable;
+use klamm_types::Collect as _;
 
 use super::wrap::{packed, wrapped};
 use super::{columns_of, cut};
@@ -136,7 +137,7 @@ impl Table {
 
     /// The number of different cells in the first column.
     fn name_count(&self) -> usize {
-        self.rows.iter().map(|row| row.first()).collect::<BTreeSet<_>>().len()
+        self.rows.iter().map(|row| row.first()).collect_set().len()
     }
 
     /// Gives a line of its own to each cell of the first column for which the other columns leave no room.

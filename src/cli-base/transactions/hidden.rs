@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_client::admin::LATEST;
 use klamm_client::{Cluster, IsolationLevel};
-use klamm_types::{TargetFlags, TopicPartition};
+use klamm_types::{Collect as _, TargetFlags, TopicPartition};
 
 use klamm_directory::suggestions::open_transaction;
 
@@ -56,7 +56,7 @@ async fn end_offsets(
     isolation: IsolationLevel,
 ) -> BTreeMap<TopicPartition, i64> {
     let found = cluster.offsets_within(partitions, LATEST, isolation, LOOKUP_TIMEOUT).await.into_iter();
-    found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
+    found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect_map()
 }
 
 pub fn warning(partition: &TopicPartition, offset: i64) -> String {

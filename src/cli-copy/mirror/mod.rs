@@ -24,7 +24,7 @@ use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics}
 use klamm_copier::cluster_source::{ClusterSource, hidden_topics};
 use klamm_copier::{Description, Selection, SkippedKind, Source as _};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName, suggest};
+use klamm_types::{Collect as _, Order as _, TopicName, suggest};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
 ///
@@ -183,7 +183,7 @@ async fn mirrors_in_source(target: &Cluster, source: &Cluster) -> BTreeSet<Strin
     // Apache Kafka has no mirrors, and the client may lack the right to describe them.
     let all = source.or_warn("the source's mirror topics", Mirrors::new(source.clone()).describe(None).await);
     let all = all.unwrap_or_default();
-    all.into_iter().filter(|it| is_mirror_of(it, &target_id)).map(|it| it.name).collect()
+    all.into_iter().filter(|it| is_mirror_of(it, &target_id)).map(|it| it.name).collect_set()
 }
 
 /// The selected topics that the source has now.

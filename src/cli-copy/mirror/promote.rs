@@ -18,7 +18,7 @@ use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::cluster_target::groups::{self, Existing};
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_copier::{Notice, Report, Selection, SkippedKind, Source};
-use klamm_types::{TopicName, TopicPartition, plural, print_duration, suggest};
+use klamm_types::{Collect as _, TopicName, TopicPartition, plural, print_duration, suggest};
 use serde::Serialize;
 
 use super::readiness::{groups_of_target, stranded_groups};
@@ -485,7 +485,7 @@ impl<'a> Promotion<'a> {
                 _ => bail!(INCOMPLETE),
             }
             let ends = report.partitions.iter().map(|one| (one.topic_partition(), one.source_end_offset));
-            let ends: BTreeMap<TopicPartition, Option<i64>> = ends.collect();
+            let ends: BTreeMap<TopicPartition, Option<i64>> = ends.collect_map();
             let deadline = *deadline.get_or_insert(clock.elapsed() + self.args.wait);
             if let Some(previous) = &previous {
                 let Some(why) = self.reason_to_wait(previous, &ends).await? else { return Ok(exit) };
@@ -567,7 +567,7 @@ impl<'a> Promotion<'a> {
             ));
         }
         let promoted: BTreeMap<&str, &MirrorTopic> =
-            promoted.iter().filter(is_same).map(|it| (it.name.as_str(), *it)).collect();
+            promoted.iter().filter(is_same).map(|it| (it.name.as_str(), *it)).collect_map();
         let end = |partition: &TopicPartition| {
             let found = promoted
                 .get(partition.topic.as_str())?

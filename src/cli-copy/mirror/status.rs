@@ -10,7 +10,7 @@ use klamm_client::mirror::{MirrorState, MirrorTopic};
 use klamm_client::{Assignment, Cluster, Position, Topics, Unread};
 use klamm_copier::cluster_target::{last_batches, settings};
 use klamm_copier::{Bounds, Selection};
-use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
+use klamm_types::{Collect as _, TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
 use super::starts::{AllBounds, lost_starts};
@@ -298,7 +298,7 @@ pub(super) async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> 
         let found = found.map_err(|error| error.naming(&partition));
         (partition, found.map(|(start, end)| Bounds { start: offset(start), end: offset(end) }))
     });
-    all.collect()
+    all.collect_map()
 }
 
 fn in_target(name: &TopicName, topic: &MirrorTopic, copied: &AllBounds) -> TopicStatus {

@@ -10,7 +10,7 @@ use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_copier::cluster_target::groups::present_offsets;
 use klamm_copier::{Group, GroupKind};
-use klamm_types::{TopicPartition, abbreviated_list, suggest};
+use klamm_types::{Collect as _, TopicPartition, abbreviated_list, suggest};
 
 use super::plan::Plan;
 
@@ -19,14 +19,14 @@ impl Plan {
     pub(super) async fn name_moved_groups(&mut self, backed_up: &[Group]) {
         let written =
             || self.steps.iter().filter(|step| step.action.writes_records()).map(|step| &step.stored);
-        let restored: BTreeSet<_> = written().map(|stored| stored.name()).collect();
+        let restored = written().map(|stored| stored.name()).collect_set();
         if restored.is_empty() {
             return;
         }
         let is_same_cluster = self.is_same_cluster();
         let offsets = backed_up.iter().flat_map(|group| group.offsets.iter().map(move |it| (group, it)));
-        let earlier: BTreeMap<_, _> =
-            offsets.map(|(group, it)| ((group.name.clone(), it.topic_partition()), it.offset)).collect();
+        let earlier =
+            offsets.map(|(group, it)| ((group.name.clone(), it.topic_partition()), it.offset)).collect_map();
         let mut moved = BTreeSet::new();
         let mut unknown = BTreeSet::new();
         for (group, offsets) in offsets_in(&self.cluster).await {
@@ -39,8 +39,8 @@ impl Plan {
                 }
             }
         }
-        let rewound: BTreeSet<_> =
-            written().flat_map(|stored| &stored.groups).map(|group| group.name.clone()).collect();
+        let rewound =
+            written().flat_map(|stored| &stored.groups).map(|group| group.name.clone()).collect_set();
         for (groups, verb) in [(moved, "have moved"), (unknown, "may have moved")] {
             if !groups.is_empty() {
                 self.warnings.push(format!(

@@ -16,7 +16,7 @@ use klamm_copier::{Acl, Group, positions};
 use klamm_directory::contents::{Contents, GroupChoice};
 use klamm_directory::paths::shown;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, plural, suggest};
+use klamm_types::{Collect as _, Offset, Order as _, SCHEMAS_TOPIC, plural, suggest};
 
 use super::target_state::{Present, TargetSnapshot};
 use super::{Action, Args, Step, Until, local_settings, retention};
@@ -64,8 +64,10 @@ impl Plan {
             replication_factor: args.replication_factor,
             access: Scope::Nothing,
             is_two_way: false,
-            settings: args.config.iter().cloned().collect(),
-            source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
+            settings: args.config.iter().cloned().collect_map(),
+            source_names: renamed
+                .map(|stored| (stored.name().clone(), stored.source_name.clone()))
+                .collect_map(),
             restore: RestorePoint {
                 run: contents.run.map(|(number, _)| number),
                 directory_id: contents.backup_id,
@@ -338,11 +340,13 @@ impl Plan {
         let restored = self.steps.iter().filter(|step| step.action != Action::Skip).map(|step| &step.stored);
         let of_topics: BTreeSet<Acl> = restored
             .flat_map(|it| acls_of_topic(&contents.acls, it.source_name.as_str(), it.name().as_str()))
-            .collect();
+            .collect_set();
         match args.access.scope(&args.selection) {
             Scope::Cluster => {
-                self.access =
-                    Access { acls: contents.acls.iter().cloned().collect(), quotas: contents.quotas.clone() };
+                self.access = Access {
+                    acls: contents.acls.iter().cloned().collect_set(),
+                    quotas: contents.quotas.clone(),
+                };
             }
             Scope::Topics => self.access.acls = of_topics,
             Scope::Nothing if args.access.no_acls || of_topics.is_empty() => {}

@@ -12,6 +12,7 @@ use klamm_copier::cluster_target::groups;
 use klamm_copier::directory_source::merged_groups;
 use klamm_protocol::ApiKey;
 use klamm_security::authorization::Operation;
+use klamm_types::Collect as _;
 
 use super::Args;
 use super::plan::Plan;
@@ -54,7 +55,7 @@ impl Plan {
         self.warnings
             .extend(errors.iter().map(|error| format!("groups may have members in the target: {error}")));
         let states: BTreeMap<&str, &str> =
-            listed.iter().map(|it| (it.group.as_str(), it.state.as_str())).collect();
+            listed.iter().map(|it| (it.group.as_str(), it.state.as_str())).collect_map();
         let mut empty = Vec::new();
         for group in groups {
             match states.get(group.name.as_str()).copied() {

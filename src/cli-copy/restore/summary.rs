@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::output::{Output, Table};
-use klamm_types::{ByteSize, plural};
+use klamm_types::{ByteSize, Collect as _, plural};
 use serde_json::{Value, json};
 
 use super::execution::Outcome;
@@ -86,7 +86,7 @@ pub(super) fn print(
 
 fn group_names(plan: &Plan) -> BTreeSet<&str> {
     let steps = plan.steps.iter().filter(|step| !matches!(step.action, Action::Skip | Action::Reject));
-    steps.flat_map(|step| &step.stored.groups).map(|group| group.name.as_str()).collect()
+    steps.flat_map(|step| &step.stored.groups).map(|group| group.name.as_str()).collect_set()
 }
 
 fn is_finished(step: &Step, outcome: Option<&Outcome>) -> bool {

@@ -17,7 +17,7 @@ use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
-use klamm_types::{Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{Collect as _, Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural};
 
 use super::{Action, Step, Until};
 use crate::copying::time_text;
@@ -92,7 +92,7 @@ impl Present {
             mirrors => mirrors?,
         };
         let mut mirrors: BTreeMap<String, MirrorTopic> =
-            mirrors.into_iter().map(|it| (it.name.clone(), it)).collect();
+            mirrors.into_iter().map(|it| (it.name.clone(), it)).collect_map();
         for configs in described {
             let name = TopicName::new(&configs.name)?;
             configs.check(format_args!("the settings of {name}")).map_err(|error| {
@@ -317,7 +317,7 @@ impl TargetSnapshot {
         if action == Action::TopUp && cuts.is_none() {
             return Ok(Err(IS_IN_USE.to_owned()));
         }
-        let cuts = cuts.into_iter().flatten().collect();
+        let cuts = cuts.into_iter().flatten().collect_map();
         Ok(self.deletion(stored, present, &cuts).await?.map_or(Ok(action), Err))
     }
 

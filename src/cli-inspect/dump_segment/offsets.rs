@@ -9,7 +9,7 @@ use klamm_cli_base::range::{self, End, Start};
 use klamm_log_reader::inspect::{LogWalk, RawBatch, Step};
 use klamm_record::{LegacyMessage, Scratch};
 use klamm_storage::Disk;
-use klamm_types::{Offset, Order as _, TopicPartition};
+use klamm_types::{Collect as _, Offset, Order as _, TopicPartition};
 
 use crate::dump_segment::LIMITS;
 use crate::dump_segment::lines::Target;
@@ -56,7 +56,7 @@ impl OffsetFlag {
             segments.order_by_key(|segment| segment.segment());
             (path.to_owned(), self.range_in(&Log { disk, segments }))
         });
-        Ok(ranges.collect())
+        Ok(ranges.collect_map())
     }
 
     fn range_in(&self, log: &Log<'_>) -> Range {

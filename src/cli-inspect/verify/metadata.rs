@@ -15,7 +15,7 @@ use klamm_record::{Batch, ControlKey, ControlType, DecompressionLimits};
 use klamm_storage::Disk;
 use klamm_storage::disk::read_small;
 use klamm_storage::tier_file::read_tier_url;
-use klamm_types::{METADATA_TOPIC, Offset, Order as _, Uuid};
+use klamm_types::{Collect as _, METADATA_TOPIC, Offset, Order as _, Uuid};
 use klamm_verify::{Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy};
 
 const READ_BYTES: usize = 1 << 20;
@@ -137,7 +137,7 @@ fn known(disk: &dyn Disk, image: &Image, directory: &Path) -> KnownMetadata {
                 .partitions
                 .iter()
                 .map(|(number, one)| (*number, known_partition(one)))
-                .collect(),
+                .collect_map(),
         };
         (topic.name.to_string(), known)
     });
@@ -145,5 +145,5 @@ fn known(disk: &dyn Disk, image: &Image, directory: &Path) -> KnownMetadata {
         .brokers()
         .iter()
         .map(|(id, broker)| (*id, KnownBroker { epoch: broker.epoch, directories: broker.log_dirs.clone() }));
-    KnownMetadata { topics: topics.collect(), brokers: brokers.collect(), ..KnownMetadata::default() }
+    KnownMetadata { topics: topics.collect_map(), brokers: brokers.collect_map(), ..KnownMetadata::default() }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use klamm_log_reader::State;
 use klamm_storage::DirKind;
 use klamm_storage::advice::{Loss, Place, Role, advice, for_tiered_partitions};
-use klamm_types::abbreviated_list;
+use klamm_types::{Collect as _, abbreviated_list};
 use klamm_verify::{KnownMetadata, LogOutcome, Remedy, Severity, situation_of};
 
 use super::paths::near;
@@ -62,7 +62,7 @@ fn for_repaired_replicas(node: &[&Checked], place: Place) -> Option<String> {
 /// user removes the `.kept` file. A repair names only the logs whose records it has given up itself.
 fn for_replaced_batches(node: &[&Checked], place: &Place, pass: &Pass) -> Option<String> {
     let kept = node.iter().flat_map(|one| &one.findings).filter(|finding| finding.remedy == Remedy::Kept);
-    let with_kept_files: BTreeSet<&Path> = kept.filter_map(|finding| finding.file.parent()).collect();
+    let with_kept_files: BTreeSet<&Path> = kept.filter_map(|finding| finding.file.parent()).collect_set();
     let is_given_up = |dir: &Path| {
         if pass.is_for_repair { pass.filled.contains(dir) } else { with_kept_files.contains(dir) }
     };
@@ -143,7 +143,7 @@ fn for_damage(
     }
     if let Some(known) = known {
         let remedies: BTreeMap<&str, &Remedy> =
-            damage().filter_map(|it| Some((it.file.file_name()?.to_str()?, &it.remedy))).collect();
+            damage().filter_map(|it| Some((it.file.file_name()?.to_str()?, &it.remedy))).collect_map();
         let mut for_folders = BTreeSet::new();
         for partition in &known.missing {
             let Some(remedy) = remedies.get(&*partition.to_string()) else { continue };

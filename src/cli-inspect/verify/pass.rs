@@ -17,7 +17,7 @@ use klamm_storage::checkpoint::FORMATS_FILE;
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::{Disk, PartitionDir};
-use klamm_types::Order as _;
+use klamm_types::{Collect as _, Order as _};
 use klamm_verify::{
     Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
     RegularFiles, Remedy, Severity,
@@ -350,9 +350,9 @@ impl Pass {
     fn load_metadata(&mut self) {
         self.known.clear();
         self.together.clear();
-        let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect();
+        let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect_set();
         self.modified_ms =
-            directories.iter().map(|&path| (path.to_owned(), self.modified_ms_of(path))).collect();
+            directories.iter().map(|&path| (path.to_owned(), self.modified_ms_of(path))).collect_map();
         // An unreadable directory is reported when it is checked.
         let listed =
             directories.into_iter().filter_map(|path| DirectoryListing::read(&*self.disk, path).ok());

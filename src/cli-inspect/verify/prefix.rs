@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_bucket::{Location, TIER_FOLDER, TierTopic, TierView};
 use klamm_directory::{Directory, Findings, TieredTopic};
 use klamm_storage::PartitionDir;
-use klamm_types::suggest;
+use klamm_types::{Collect as _, suggest};
 use klamm_verify::{Finding, Remedy, Severity};
 
 const PUT_BACK: Remedy = Remedy::Manual("nothing is repaired in a bucket");
@@ -50,7 +50,7 @@ pub(super) fn check(location: &Location) -> anyhow::Result<Vec<Finding>> {
 
 /// A note for each topic that a broker has found in the tier, and not in its metadata.
 fn unknown_topics(tier: &TierView) -> Vec<Finding> {
-    let unknown: BTreeSet<&String> = tier.owner.iter().flat_map(|owner| &owner.unknown_folders).collect();
+    let unknown: BTreeSet<&String> = tier.owner.iter().flat_map(|owner| &owner.unknown_folders).collect_set();
     let note = |topic: &Arc<TierTopic>| {
         let folder =
             topic.folders.keys().map(|it| topic.key(*it).to_string()).find(|it| unknown.contains(it))?;

@@ -15,7 +15,7 @@ use klamm_storage::disk::{read_small, replace_file};
 use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{Disk, NoSpace, disk_full_hint};
-use klamm_types::{Clock, SystemClock};
+use klamm_types::{Clock, Collect as _, SystemClock};
 use klamm_verify::{
     DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, check_repair_space, repair_checkpoints,
     repair_directory_files, repair_partition, repair_time_ranges,
@@ -170,7 +170,7 @@ fn index_times(
             Err(error) => output.warn(format_args!("{error}; searches by time are slower without it")),
         }
     }
-    let updated: BTreeSet<&Path> = done.iter().map(|action| &*action.file).collect();
+    let updated: BTreeSet<&Path> = done.iter().map(|action| &*action.file).collect_set();
     let is_index = |file: &Path| file.to_string_lossy().ends_with(Suffix::TimeRanges.as_str());
     one.findings
         .retain(|it| !is_index(&it.file) || it.file.parent().is_none_or(|dir| !updated.contains(dir)));

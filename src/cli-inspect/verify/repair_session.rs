@@ -16,7 +16,7 @@ use klamm_storage::disk::{DiskLock, LockError};
 use klamm_storage::journal::{JournalDamage, write_back};
 use klamm_storage::listing::finish_swap;
 use klamm_storage::{Disk, PartitionDir};
-use klamm_types::{Offset, suggest};
+use klamm_types::{Collect as _, Offset, suggest};
 use klamm_verify::{
     DirectoryInfo, Finding, LogOutcome, MatchedCopy, RegularFiles, Remedy, RepairTarget, Taken,
 };
@@ -145,7 +145,7 @@ impl<'a> Session<'a> {
     /// Gives the segments that a repair will edit their regular names.
     pub(super) fn finish_swaps(&mut self) -> anyhow::Result<()> {
         let logs = self.checked().flat_map(|(_, one)| repairable_logs(one));
-        let dirs: BTreeSet<PathBuf> = logs.map(|(log, _)| log.dir.clone()).collect();
+        let dirs: BTreeSet<PathBuf> = logs.map(|(log, _)| log.dir.clone()).collect_set();
         dirs.iter().try_for_each(|dir| self.finish_swap(dir))
     }
 

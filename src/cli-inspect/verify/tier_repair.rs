@@ -9,6 +9,7 @@ use klamm_cli_base::output::Output;
 use klamm_directory::first_difference;
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::Disk;
+use klamm_types::Collect as _;
 use klamm_verify::{KnownMetadata, LogOutcome, MatchedCopy};
 
 use super::repair_session::{Session, repairable_logs};
@@ -50,7 +51,7 @@ impl Tiers {
         let mut opened = BTreeMap::new();
         for (locked, one) in session.checked() {
             let known = session.pass.known(&locked.directory);
-            let repairable: BTreeSet<&Path> = repairable_logs(one).map(|(log, _)| &*log.dir).collect();
+            let repairable: BTreeSet<&Path> = repairable_logs(one).map(|(log, _)| &*log.dir).collect_set();
             for log in one.outcomes.iter().filter(|log| log.first_base.is_some()) {
                 let is_needed = repairable.contains(&*log.dir) || log.losses.are_left_to_replicas;
                 if !is_needed || self.logs.contains_key(&log.dir) || self.failed.contains_key(&log.dir) {

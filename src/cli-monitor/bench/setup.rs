@@ -17,7 +17,7 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-use klamm_types::{Order as _, suggest};
+use klamm_types::{Collect as _, Order as _, suggest};
 
 use super::wire::{Wire, WireOptions, pause};
 
@@ -77,7 +77,7 @@ pub fn targets(
         .brokers
         .iter()
         .filter_map(|broker| Some((broker.node_id, Address::from_metadata(&broker.host, broker.port)?)))
-        .collect();
+        .collect_map();
     let advertised = Vec::from_iter(brokers.values().cloned());
     options.advice = tunnel_advice(&addresses, answering, &advertised, &options.client);
     options.cluster_id =

@@ -17,7 +17,7 @@ use klamm_client::{Address, BlockingTlsStream, BrokerError, ClientOptions, Enter
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
-use klamm_types::{Clock, SystemClock, print_duration};
+use klamm_types::{Clock, Collect as _, SystemClock, print_duration};
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 use socket2::{Domain, SockAddr, Socket, Type};
 
@@ -157,8 +157,11 @@ impl Wire {
         let response = wire.call_version(&ApiVersionsRequest::default(), 0);
         let response = response.map_err(|error| options.explain_silence(&wire.peer, &error))?;
         BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
-        wire.versions =
-            response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+        wire.versions = response
+            .api_keys
+            .iter()
+            .map(|api| (api.api_key, (api.min_version, api.max_version)))
+            .collect_map();
         // A quota may delay the responses from here on.
         wire.transport.socket().set_read_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
         if let Some(login) = login {

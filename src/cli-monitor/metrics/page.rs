@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_client::{PartitionMetadata, TopicMetadata};
 use klamm_observe::exporter;
 use klamm_observe::exposition::{Exposition, Kind, Metric};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Collect as _, TopicName, TopicPartition};
 
 use super::snapshot::Snapshot;
 
@@ -177,10 +177,11 @@ fn put_sums(
 /// Every group's position in all partitions of the topics for which it has committed offsets.
 fn progress(snapshot: &Snapshot) -> Vec<Progress<'_>> {
     let topics: BTreeMap<&str, &TopicMetadata> =
-        snapshot.topics.iter().map(|topic| (topic.name.as_str(), &**topic)).collect();
+        snapshot.topics.iter().map(|topic| (topic.name.as_str(), &**topic)).collect_map();
     let mut all = Vec::new();
     for group in &snapshot.groups {
-        let names: BTreeSet<&TopicName> = group.committed.keys().map(|partition| &partition.topic).collect();
+        let names: BTreeSet<&TopicName> =
+            group.committed.keys().map(|partition| &partition.topic).collect_set();
         for (name, topic) in names.into_iter().filter_map(|name| Some((name, topics.get(name.as_str())?))) {
             all.extend(topic.partitions.iter().map(|one| {
                 let partition = TopicPartition::new(name.clone(), one.partition);

@@ -16,7 +16,7 @@ use klamm_directory::{Directory, is_log_path};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::DirKind;
 use klamm_storage::log_files::parse_file_name;
-use klamm_types::{METADATA_TOPIC, TopicName, suggest};
+use klamm_types::{Collect as _, METADATA_TOPIC, TopicName, suggest};
 
 use super::Args;
 use crate::read::topics;
@@ -106,7 +106,7 @@ fn open_topics(
         ))),
         Some(dir) if args.skip_damaged => {
             let (requested, _) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
-            let mut names: BTreeSet<TopicName> = requested.named.keys().cloned().collect();
+            let mut names: BTreeSet<TopicName> = requested.named.keys().cloned().collect_set();
             if requested.has_pattern() {
                 // The metadata log may be among what is damaged.
                 let mut dirs = Vec::new();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_cli_base::output::warn_directly;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{Cluster, ClusterMetadata, Committed, Group, IsolationLevel};
-use klamm_types::{FutureRecord, TopicPartition, abbreviated_to, suggest};
+use klamm_types::{Collect as _, FutureRecord, TopicPartition, abbreviated_to, suggest};
 
 const RETENTION: &str = "offsets.retention.minutes";
 const DEFAULT_RETENTION_MINUTES: i64 = 7 * 24 * 60;
@@ -49,8 +49,7 @@ pub(crate) async fn recover(
             names(others.iter().map(|(partition, _)| partition))
         ));
     }
-    let recovered: BTreeMap<_, _> =
-        expired.into_iter().map(|(partition, last)| (partition, last.committed)).collect();
+    let recovered = expired.into_iter().map(|(partition, last)| (partition, last.committed)).collect_map();
     missing.retain(|partition| !recovered.contains_key(partition));
     recovered
 }
@@ -88,7 +87,7 @@ pub(crate) async fn first_times(
     found
         .into_iter()
         .filter_map(|(partition, found)| Some((partition, earliest_possible(found.ok()?.timestamp_ms?))))
-        .collect()
+        .collect_map()
 }
 
 /// The time of the latest commit that can have expired. Kafka's default stands in for a retention that cannot be read.

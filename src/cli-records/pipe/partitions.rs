@@ -10,7 +10,7 @@ use std::time::Duration;
 use klamm_cli_base::render::LogRecord;
 use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
-use klamm_types::{Backoff, TopicName, TopicPartition, Uuid};
+use klamm_types::{Backoff, Collect as _, TopicName, TopicPartition, Uuid};
 
 use crate::program::Input;
 
@@ -299,7 +299,7 @@ impl Partitions {
             let (offset, leader_epoch) = state.position;
             (partition.clone(), Committed { offset, leader_epoch, ..Default::default() })
         })
-        .collect()
+        .collect_map()
     }
 
     pub(super) fn committed(&mut self, partition: &TopicPartition, offset: i64) {
@@ -314,7 +314,7 @@ impl Partitions {
         offsets: &BTreeMap<TopicPartition, Committed>,
     ) -> BTreeMap<TopicName, Uuid> {
         let states = self.of.iter().filter(|(partition, _)| offsets.contains_key(partition));
-        states.map(|(partition, state)| (partition.topic.clone(), state.topic_id)).collect()
+        states.map(|(partition, state)| (partition.topic.clone(), state.topic_id)).collect_map()
     }
 }
 

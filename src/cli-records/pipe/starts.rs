@@ -8,7 +8,7 @@ use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::admin::LATEST;
 use klamm_client::{ConsumerOptions, Group, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 
 use super::partitions::Start;
 use crate::member::{expiry, offsets};
@@ -29,7 +29,7 @@ pub(super) async fn find(
             committed => break committed?,
         }
     };
-    let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect_set();
     let names: Vec<&str> = names.into_iter().collect();
     let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
     let mut fresh = Vec::new();

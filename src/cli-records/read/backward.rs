@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 
 use super::held::{Added, Held, Order, PartitionId, id_of};
 use super::progress::Direction;
@@ -48,7 +48,7 @@ impl Backward {
             window.move_back(reach);
             (window.assignment.start < span.latest).then(|| (id_of(&span.partition), window))
         };
-        Self { windows: spans.iter().filter_map(window).collect(), reach, wants_last_only: false }
+        Self { windows: spans.iter().filter_map(window).collect_map(), reach, wants_last_only: false }
     }
 
     /// Like [`Self::new`], for the last selected record of each partition. Requires `Source::skip_corrupt`.

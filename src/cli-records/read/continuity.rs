@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_client::{Assignment, ConsumerEvent, Fetched, Mark};
 use klamm_record::batches;
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 
 use super::source::Source;
 use super::source::marks::Mismatch;
@@ -35,10 +35,10 @@ impl Continuity {
     /// Marks the starts of the assignments that have no end.
     pub(super) async fn new(source: &Source, assignments: &[Assignment]) -> Self {
         let following = assignments.iter().filter(|it| it.end.is_none() && it.start > 0);
-        let starts = following.map(|it| (it.partition.clone(), it.start)).collect();
+        let starts = following.map(|it| (it.partition.clone(), it.start)).collect_map();
         // The consumer reports a cluster that fails.
         let marks = source.marks_before(&starts).await.unwrap_or_default();
-        Self(marks.into_iter().map(|(partition, mark)| (partition, Last::Marked(mark))).collect())
+        Self(marks.into_iter().map(|(partition, mark)| (partition, Last::Marked(mark))).collect_map())
     }
 
     /// The mark to check before `fetched` is printed, if anything suggests that it may not continue what was read.

@@ -21,7 +21,7 @@ use klamm_client::{Assignment, Fetched, Mark};
 use klamm_storage::disk::{
     Disk as _, RealDisk, copy_acl, copy_permissions, create_private_file, open_or_create,
 };
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid, duration_of_ms};
+use klamm_types::{Clock, Collect as _, SystemClock, TopicName, TopicPartition, Uuid, duration_of_ms};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use serde::{Deserialize, Serialize};
 
@@ -168,7 +168,7 @@ impl CursorFile {
         }
         let is_unmarked = |span: &&Span| self.mark_of(span).is_none() && span.start > span.local_start;
         let unmarked =
-            spans.iter().filter(is_unmarked).map(|span| (span.partition.clone(), span.start)).collect();
+            spans.iter().filter(is_unmarked).map(|span| (span.partition.clone(), span.start)).collect_map();
         let mut marks = source.marks_before(&unmarked).await?;
         for span in spans {
             self.begin(&span.assignment(span.start, None));
@@ -226,9 +226,9 @@ impl CursorFile {
             let mark = self.entries.get(&id_of(&span.partition))?.last_record?;
             (span.earliest..span.latest).contains(&mark.offset).then(|| (span.partition.clone(), mark))
         };
-        let marks = spans.iter().filter(|span| self.entry_of(span).is_none()).filter_map(mark).collect();
+        let marks = spans.iter().filter(|span| self.entry_of(span).is_none()).filter_map(mark).collect_map();
         let matches = source.matches(&marks).await?;
-        let topics: BTreeSet<_> = matches.iter().map(|partition| &partition.topic).collect();
+        let topics = matches.iter().map(|partition| &partition.topic).collect_set();
         for span in spans.iter().filter(|span| topics.contains(&span.partition.topic)) {
             if let Some(entry) = self.entries.get_mut(&id_of(&span.partition))
                 && (entry.offset == 0 || matches.binary_search(&span.partition).is_ok())
@@ -263,13 +263,13 @@ impl CursorFile {
         spans: &[Span],
     ) -> anyhow::Result<BTreeMap<TopicPartition, Mismatch>> {
         let mark = |span: &Span| self.mark_of(span).filter(|it| it.offset >= span.earliest);
-        let marks = spans.iter().filter_map(|span| Some((span.partition.clone(), mark(span)?))).collect();
+        let marks = spans.iter().filter_map(|span| Some((span.partition.clone(), mark(span)?))).collect_map();
         let mut mismatches = source.mismatches(&marks).await?;
         // A position can be behind an open transaction, where the span ends.
         let offset =
             |span: &Span| self.entry_of(span).map(|entry| entry.offset).filter(|it| *it > span.latest);
-        let beyond: BTreeMap<_, _> =
-            spans.iter().filter_map(|span| Some((span.partition.clone(), offset(span)?))).collect();
+        let beyond =
+            spans.iter().filter_map(|span| Some((span.partition.clone(), offset(span)?))).collect_map();
         for (partition, end) in source.log_ends(&Vec::from_iter(beyond.keys().cloned())).await? {
             if let Some(position) = Some(beyond[&partition]).filter(|position| *position > end) {
                 mismatches.insert(partition, Mismatch::Ends { offset: position - 1, end });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_client::{Assignment, ConsumerEvent};
 use klamm_directory::Directory;
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, TopicName, TopicPartition, Uuid};
 
 use super::discovery::Listing;
 use super::source::from_beginning;
@@ -15,7 +15,7 @@ pub(super) struct Cursors(BTreeMap<TopicPartition, Option<Assignment>>);
 impl Cursors {
     pub(super) fn new(assignments: Vec<Assignment>, skipped: &[TopicPartition]) -> Self {
         let assigned = assignments.into_iter().map(|one| (one.partition.clone(), Some(one)));
-        Self(assigned.chain(skipped.iter().map(|partition| (partition.clone(), None))).collect())
+        Self(assigned.chain(skipped.iter().map(|partition| (partition.clone(), None))).collect_map())
     }
 
     pub(super) fn len(&self) -> usize {
@@ -58,7 +58,7 @@ impl Cursors {
     /// The partitions that a recreated topic no longer has.
     pub(super) fn obsolete(&self, listing: &Listing) -> Vec<TopicPartition> {
         let ids: BTreeMap<&TopicName, Uuid> =
-            listing.iter().map(|(partition, id)| (&partition.topic, *id)).collect();
+            listing.iter().map(|(partition, id)| (&partition.topic, *id)).collect_map();
         let is_obsolete = |cursor: &&Assignment| {
             !listing.contains_key(&cursor.partition)
                 && ids.get(&cursor.partition.topic).is_some_and(|id| !id.is_zero() && *id != cursor.topic_id)

@@ -11,7 +11,7 @@ use klamm_directory::{Directory, has_segments};
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
 use klamm_storage::DirKind;
-use klamm_types::{Clock, TopicName, TopicPartition, Uuid, task};
+use klamm_types::{Clock, Collect as _, TopicName, TopicPartition, Uuid, task};
 use tokio::sync::{Notify, watch};
 
 use super::source::{Source, is_among};
@@ -153,7 +153,7 @@ async fn in_directory(
     let tiered = directory
         .tiered_topics()
         .flat_map(|it| (0..it.partitions).map(|number| TopicPartition::new(it.name.clone(), number)));
-    let tiered: Listing = tiered.filter(|it| requested.includes(it)).map(|it| (it, Uuid::ZERO)).collect();
+    let tiered: Listing = tiered.filter(|it| requested.includes(it)).map(|it| (it, Uuid::ZERO)).collect_map();
     while !sender.is_closed() {
         let dirs = DirectoryReader::open(location.disk(), location.path()).and_then(|reader| reader.dirs());
         let mut listing = tiered.clone();

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
+use klamm_types::Collect as _;
 
 use super::gaps;
 use super::held::{Held, Order, PartitionId, id_of};
@@ -150,9 +151,8 @@ impl Merge {
                 Partition { assignment, reached_ms: i64::MIN, is_paused: false, has_failed: false },
             )
         };
-        let partitions: BTreeMap<_, _> =
-            spans.iter().filter(|span| span.start < span.latest).map(partition).collect();
-        let unfinished = partitions.keys().map(|partition_id| (i64::MIN, partition_id.clone())).collect();
+        let partitions = spans.iter().filter(|span| span.start < span.latest).map(partition).collect_map();
+        let unfinished = partitions.keys().map(|partition_id| (i64::MIN, partition_id.clone())).collect_set();
         let (waiting, purpose) = if partitions.len() > 1 && reader.sink.can_render_ahead() {
             reader.output.grow_pipe(PIPE_BYTES);
             (Waiting::Output(Rendered::new(partitions.keys().cloned())), Purpose::Merge)

@@ -7,6 +7,7 @@ use std::time::Duration;
 use indicatif::{HumanBytes, ProgressBar};
 use klamm_cli_base::output::{progress_bar, shows_progress};
 use klamm_client::{Assignment, ConsumerEvent};
+use klamm_types::Collect as _;
 
 use super::held::{PartitionId, id_of};
 use super::source::Span;
@@ -72,7 +73,7 @@ impl ReadProgress {
             let end = span.end.map_or(span.latest, |end| end.min(span.latest));
             (id_of(&span.partition), Partition::new(span.start, Some(end)))
         };
-        self.begin(spans.iter().map(partition).collect(), false);
+        self.begin(spans.iter().map(partition).collect_map(), false);
     }
 
     /// Begins a read with one consumer. No assignment counts beyond the end of its span.
@@ -82,7 +83,7 @@ impl ReadProgress {
             let end = self.partitions.get(&id).and_then(|known| known.end).or(assignment.end);
             (id, Partition::new(assignment.start, end))
         };
-        self.begin(assignments.iter().map(partition).collect(), follows);
+        self.begin(assignments.iter().map(partition).collect_map(), follows);
     }
 
     fn begin(&mut self, partitions: BTreeMap<PartitionId, Partition>, follows: bool) {

@@ -18,7 +18,7 @@ use klamm_client::{ClientError, Committed, ConsumerOptions, Group};
 use klamm_directory::topic_defaults::broker_config;
 use klamm_log_reader::CleanupPolicy;
 use klamm_record::{BatchRef, DecompressionLimits, Scratch, batches};
-use klamm_types::{TopicName, TopicPartition, abbreviated_to, duration_of_ms, print_duration};
+use klamm_types::{Collect as _, TopicName, TopicPartition, abbreviated_to, duration_of_ms, print_duration};
 
 use super::source::Source;
 use crate::member::reset_command;
@@ -45,7 +45,7 @@ pub(crate) async fn check_group(
     options: &ConsumerOptions,
 ) -> anyhow::Result<BTreeSet<TopicPartition>> {
     let source = Source::Cluster { cluster: group.cluster().clone(), options: options.clone() };
-    let retentions = retentions(&source, partitions.iter().map(|it| &it.topic).collect()).await?;
+    let retentions = retentions(&source, partitions.iter().map(|it| &it.topic).collect_set()).await?;
     let mut pauses = Vec::new();
     let mut untimed = BTreeSet::new();
     for (partition, committed) in committed {
@@ -80,7 +80,7 @@ pub(super) async fn check_cursor(
     pauses: Vec<Pause>,
     now_ms: i64,
 ) -> anyhow::Result<()> {
-    let retentions = retentions(source, pauses.iter().map(|it| &it.partition.topic).collect()).await?;
+    let retentions = retentions(source, pauses.iter().map(|it| &it.partition.topic).collect_set()).await?;
     let missed = find_missed(source, pauses, &retentions, now_ms).await?;
     if missed.is_empty() {
         return Ok(());

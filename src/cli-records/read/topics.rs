@@ -11,7 +11,7 @@ use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern, no_match};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_files::parse_file_name;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Collect as _, TopicName, TopicPartition};
 
 use super::discovery::{Ranges, Requested};
 use super::reader::Reader;
@@ -114,7 +114,7 @@ pub(crate) fn required(
     ends: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Vec<TopicPartition>> {
-    let mut topics: BTreeSet<TopicName> = requested.named.keys().cloned().collect();
+    let mut topics: BTreeSet<TopicName> = requested.named.keys().cloned().collect_set();
     if requested.has_pattern() {
         topics.extend(reader.runtime.block_on(existing_topics(requested, &reader.source))?);
     }

@@ -11,7 +11,7 @@ use klamm_client::shipping::{Evidence, History};
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Mark};
 use klamm_record::{BatchRef, batches};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{TopicName, TopicPartition, Uuid, abbreviated_list, plural};
+use klamm_types::{Collect as _, TopicName, TopicPartition, Uuid, abbreviated_list, plural};
 
 use super::gaps::{self, Gap};
 use super::listing::{Listed, Listing};
@@ -81,7 +81,7 @@ impl Destination<'_> {
                 self.name
             )));
         }
-        let ends: BTreeMap<i32, i64> = ends.into_iter().map(|(it, end)| (it.partition, end)).collect();
+        let ends: BTreeMap<i32, i64> = ends.into_iter().map(|(it, end)| (it.partition, end)).collect_map();
         let scope = Scope::of(shipping, id, listing, stored);
         let mut sequels = self.sequels(stored.written(id), &ends).await?;
         let unmatched = self.unmatched(self.last_marks(&scope, stored), &ends).await?;
@@ -153,7 +153,7 @@ impl Destination<'_> {
     ) -> anyhow::Result<BTreeMap<i32, Mark>> {
         let below_end =
             marks.iter().filter(|(number, mark)| ends.get(number).is_some_and(|end| mark.offset < *end));
-        let below_end = below_end.map(|(number, mark)| (self.partition(*number), *mark)).collect();
+        let below_end = below_end.map(|(number, mark)| (self.partition(*number), *mark)).collect_map();
         for partition in self.source.matches(&below_end).await? {
             marks.remove(&partition.partition);
         }
@@ -263,7 +263,7 @@ impl Destination<'_> {
     async fn mismatches(&self, marks: BTreeMap<i32, Mark>) -> anyhow::Result<BTreeMap<i32, Mismatch>> {
         let (present, missing): (Vec<_>, Vec<_>) =
             marks.into_iter().partition(|(it, _)| self.partitions.contains(it));
-        let present = present.into_iter().map(|(number, mark)| (self.partition(number), mark)).collect();
+        let present = present.into_iter().map(|(number, mark)| (self.partition(number), mark)).collect_map();
         let found = self
             .source
             .mismatches(&present)
@@ -273,7 +273,7 @@ impl Destination<'_> {
         let missing = missing
             .into_iter()
             .map(|(number, mark)| (number, Mismatch::Ends { offset: mark.offset, end: 0 }));
-        Ok(found.chain(missing).collect())
+        Ok(found.chain(missing).collect_map())
     }
 
     /// The marks that any version of a position has in a partition below `offset`, in order.
@@ -288,8 +288,10 @@ impl Destination<'_> {
         let versions =
             versions.iter().filter(|(key, _)| scope.includes(key)).filter_map(|(_, value)| value.as_ref());
         let marks = versions.flat_map(|value| self.marks_of(&value.evidence));
-        let below: BTreeSet<Mark> =
-            marks.filter(|(of, mark)| *of == number && mark.offset < offset).map(|(_, mark)| mark).collect();
+        let below: BTreeSet<Mark> = marks
+            .filter(|(of, mark)| *of == number && mark.offset < offset)
+            .map(|(_, mark)| mark)
+            .collect_set();
         Ok(Vec::from_iter(below))
     }
 
@@ -392,16 +394,18 @@ struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     fn of(shipping: &'a Shipping, id: &'a str, listing: &Listing, stored: &Stored) -> Self {
-        let roots: BTreeSet<PathBuf> = listing.values().flat_map(|listed| listed.stored.clone()).collect();
-        let inodes: BTreeSet<u64> = listing.values().flat_map(Listed::inodes).collect();
+        let roots: BTreeSet<PathBuf> =
+            listing.values().flat_map(|listed| listed.stored.clone()).collect_set();
+        let inodes: BTreeSet<u64> = listing.values().flat_map(Listed::inodes).collect_set();
         let own =
             roots.iter().filter_map(|root| stored.families.get(root)).flat_map(|it| it.positions.values());
-        let furthest: BTreeMap<u64, u64> = own.map(|position| (position.id, position.sent_bytes)).collect();
+        let furthest: BTreeMap<u64, u64> =
+            own.map(|position| (position.id, position.sent_bytes)).collect_map();
         let is_ahead =
             |it: &Position| furthest.get(&it.id).is_none_or(|sent_bytes| *sent_bytes < it.sent_bytes);
         let foreign =
             stored.foreign_positions().filter(|(.., it)| inodes.contains(&it.stamp.inode) && is_ahead(it));
-        let foreign = foreign.map(|(name, root, _)| (name.to_owned(), root.to_owned())).collect();
+        let foreign = foreign.map(|(name, root, _)| (name.to_owned(), root.to_owned())).collect_set();
         Self { name: &shipping.name, id, roots, foreign }
     }
 

@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use klamm_cli_base::exit::{in_one_line, usage};
-use klamm_types::Order as _;
+use klamm_types::{Collect as _, Order as _};
 
 use super::content::Found;
 use super::position::{Family, Stamp};
@@ -218,7 +218,7 @@ fn add_files(
     is_text: bool,
 ) {
     let directories: BTreeSet<PathBuf> =
-        listing.keys().filter_map(|path| Some(path.parent()?.to_owned())).collect();
+        listing.keys().filter_map(|path| Some(path.parent()?.to_owned())).collect_set();
     let mut paths = Vec::new();
     for directory in directories {
         match entries(&directory) {

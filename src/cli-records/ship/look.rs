@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-use klamm_types::{plural, random};
+use klamm_types::{Collect as _, plural, random};
 
 use super::Shipping;
 use super::archives::Rotated;
@@ -93,7 +93,7 @@ pub(super) fn take(
         skipped: Skipped::default(),
         look: Look::default(),
     };
-    let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
+    let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect_set();
     looking.look.is_complete = errors.is_empty();
     looking.look.notices.extend(errors.into_iter().cloned().map(Notice::Failure));
     if run == Some(Run::InDoubt) {

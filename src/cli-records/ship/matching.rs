@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-use klamm_types::Order as _;
+use klamm_types::{Collect as _, Order as _};
 
 use super::content::{FileError, Found};
 use super::evidence::{
@@ -517,7 +517,7 @@ impl Draft<'_> {
             return;
         }
         let mut by_name: BTreeMap<String, &mut Candidate> =
-            self.candidates.iter_mut().map(|it| (it.file.name().to_owned(), it)).collect();
+            self.candidates.iter_mut().map(|it| (it.file.name().to_owned(), it)).collect_map();
         let is_in_place = |position: &Position| {
             let candidate = by_name.get_mut(&position.name);
             candidate.is_some_and(|it| it.is_free() && it.has(position) && !has_other_time(it, position))
@@ -530,7 +530,7 @@ impl Draft<'_> {
     fn by_name(&mut self, is_rotated: bool) {
         let free = self.candidates.iter_mut().filter(|it| it.is_free() && it.file.is_rotated == is_rotated);
         let mut free: BTreeMap<String, &mut Candidate> =
-            free.map(|it| (it.file.name().to_owned(), it)).collect();
+            free.map(|it| (it.file.name().to_owned(), it)).collect_map();
         self.unused.retain(|position| {
             let Some(candidate) = free.get_mut(&position.name).filter(|_| is_sought(position)) else {
                 return true;

@@ -16,7 +16,7 @@ use klamm_client::shipping::{Evidence, History};
 use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
 use klamm_protocol::mirror::MirrorState;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName, TopicPartition, print_duration, random};
+use klamm_types::{Collect as _, Order as _, TopicName, TopicPartition, print_duration, random};
 
 use super::agreement::Destination;
 use super::content::{FileError, Found};
@@ -266,7 +266,10 @@ impl<'a> Shipper<'a> {
 
     fn by_partition(&self, marks: &BTreeMap<i32, Mark>) -> anyhow::Result<BTreeMap<TopicPartition, Mark>> {
         let topic = TopicName::new(&self.shipping.topic)?;
-        Ok(marks.iter().map(|(number, mark)| (TopicPartition::new(topic.clone(), *number), *mark)).collect())
+        Ok(marks
+            .iter()
+            .map(|(number, mark)| (TopicPartition::new(topic.clone(), *number), *mark))
+            .collect_map())
     }
 
     fn source(&self) -> Source {

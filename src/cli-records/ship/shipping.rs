@@ -8,6 +8,7 @@ use anyhow::anyhow;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_client::shipping::History;
+use klamm_types::Collect as _;
 use klamm_types::shipping::{POSITIONS_TOPIC, TRANSACTIONAL_ID_PREFIX};
 use twox_hash::XxHash3_64;
 
@@ -79,7 +80,7 @@ impl Shipping {
     /// The same for each run of one command line, so that a run aborts the transaction of a killed one.
     pub(crate) fn transactional_id(&self) -> String {
         let patterns: BTreeSet<&str> =
-            self.patterns.iter().map(|pattern| pattern.absolute.as_str()).collect();
+            self.patterns.iter().map(|pattern| pattern.absolute.as_str()).collect_set();
         let hash = XxHash3_64::oneshot(Vec::from_iter(patterns).join("\0").as_bytes());
         format!("{TRANSACTIONAL_ID_PREFIX}{}-{}-{hash:016x}", self.topic, self.name)
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_cli_base::zones::LogZone;
 use klamm_client::shipping::Evidence;
+use klamm_types::Collect as _;
 
 use super::listing::{Listed, Listing, unlisted_files};
 use super::position::{Family, Position, Stamp, evidence_of_no_records};
@@ -221,7 +222,7 @@ impl Stored {
             self.set_family(path.clone(), Family::default());
         }
         self.others.retain(|subject, _| !matches!(subject, Subject::Pattern(it) if patterns.contains(it)));
-        let inodes: BTreeSet<u64> = listing.values().flat_map(Listed::inodes).collect();
+        let inodes: BTreeSet<u64> = listing.values().flat_map(Listed::inodes).collect_set();
         for family in self.families.values_mut() {
             family.positions.retain(|_, position| !inodes.contains(&position.stamp.inode));
         }

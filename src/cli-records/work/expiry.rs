@@ -8,7 +8,7 @@ use std::time::Duration;
 use klamm_cli_base::output::{Severity, report_directly};
 use klamm_client::admin::EARLIEST;
 use klamm_client::{Fetched, Group, IsolationLevel};
-use klamm_types::{TopicPartition, plural};
+use klamm_types::{Collect as _, TopicPartition, plural};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -59,7 +59,7 @@ impl<'a> Expiry<'a> {
         let Ok(offsets) = self.group.share_offsets().await else { return };
         let offsets = offsets.into_iter().filter(|(partition, _)| partition.topic.as_str() == self.topic);
         let offsets: BTreeMap<TopicPartition, i64> =
-            offsets.filter_map(|(partition, offset)| Some((partition, offset.ok()?.start?))).collect();
+            offsets.filter_map(|(partition, offset)| Some((partition, offset.ok()?.start?))).collect_map();
         let partitions: Vec<TopicPartition> = offsets.keys().cloned().collect();
         let starts =
             self.group.cluster().offsets_at(&partitions, EARLIEST, IsolationLevel::ReadUncommitted).await;

@@ -15,6 +15,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_config::{Layers, ListenAddress, properties};
 use klamm_security::jaas;
+use klamm_types::Collect as _;
 
 use super::unprotected::Request;
 use super::{BootstrapTopic, Ready, topics};
@@ -154,7 +155,7 @@ pub(super) fn read(
 ) -> anyhow::Result<Environment> {
     let texts =
         variables.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let variables: BTreeMap<String, String> = texts.collect();
+    let variables: BTreeMap<String, String> = texts.collect_map();
     let mut settings = BTreeMap::new();
     for (name, value) in &variables {
         let Some(rest) = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix)) else { continue };

@@ -1,14 +1,13 @@
 //! Settings that the static configuration refers to instead of containing them: the values of `config.providers`, and the
 //! JAAS file in `KAFKA_OPTS`.
 
-use std::collections::BTreeSet;
-
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::java_options::JavaOptions;
 use klamm_cli_base::providers;
 use klamm_config::{BrokerConfig, Layers, broker_key};
 use klamm_security::Mechanism;
 use klamm_security::jaas::{Entry, Module};
+use klamm_types::Collect as _;
 
 const SECTION: &str = "KafkaServer";
 
@@ -37,7 +36,7 @@ pub(super) fn add_jaas_file(layers: &mut Layers) -> Vec<String> {
     let Ok((config, _)) = BrokerConfig::load(layers.clone()) else { return warnings };
     let served = config.sasl.iter().flat_map(|(name, sasl)| sasl.mechanisms.iter().map(move |it| (name, it)));
     let lacking = served.chain(&config.sasl_client).filter(|(_, mechanism)| mechanism.jaas.is_none());
-    let lacking: BTreeSet<_> = lacking.map(|(name, it)| (name.to_ascii_lowercase(), &it.name)).collect();
+    let lacking = lacking.map(|(name, it)| (name.to_ascii_lowercase(), &it.name)).collect_set();
     if layers.file.is_empty() {
         // SCRAM needs no entry.
         if lacking.iter().any(|(_, name)| !matches!(Mechanism::from_name(name), Some(Mechanism::Scram(_)))) {

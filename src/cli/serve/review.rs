@@ -8,6 +8,7 @@ use klamm_config::properties::Pairs;
 use klamm_config::{BrokerConfig, ConfigError, Layers, Warning, is_ignored_plugin};
 use klamm_node::embedded::unwritable_partition;
 use klamm_node::{StartError, StartReview, supported_features};
+use klamm_types::Collect as _;
 
 use super::{parse_properties, read_file, references};
 
@@ -19,7 +20,7 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
     let mut layers =
         Layers { file: parse_properties(path, &bytes)?, flags: flags.to_vec(), ..Layers::default() };
     let mut review = NodeReview {
-        settings: layers.file.iter().chain(flags).cloned().collect(),
+        settings: layers.file.iter().chain(flags).cloned().collect_map(),
         is_misread_by_java: is_misread_by_java(&bytes),
         features: supported_features().collect(),
         ..NodeReview::default()

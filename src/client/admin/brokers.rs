@@ -10,7 +10,7 @@ use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use klamm_protocol::{ErrorCode, ErrorCodes, programs};
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, Collect as _};
 
 use super::TIMEOUT_MS;
 use crate::cluster::{Cluster, Destination};
@@ -66,7 +66,7 @@ impl Cluster {
                     };
                     (id.0, registered)
                 });
-                return Ok((metadata.cluster_id.clone().unwrap_or_default(), brokers.collect()));
+                return Ok((metadata.cluster_id.clone().unwrap_or_default(), brokers.collect_map()));
             }
             response => response?,
         };
@@ -80,7 +80,7 @@ impl Cluster {
             };
             (broker.broker_id, registered)
         });
-        Ok((response.cluster_id.to_string(), brokers.collect()))
+        Ok((response.cluster_id.to_string(), brokers.collect_map()))
     }
 
     async fn describe_cluster(&self) -> Result<DescribeClusterResponse, ClientError> {

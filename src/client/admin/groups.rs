@@ -20,7 +20,7 @@ use klamm_protocol::messages::{
     consumer_group_describe_response as consumer, describe_groups_response as classic,
     share_group_describe_response as share, streams_group_describe_response as streams,
 };
-use klamm_types::{BrokerId, TopicPartition, Uuid};
+use klamm_types::{BrokerId, Collect as _, TopicPartition, Uuid};
 
 use super::{by_topic, named};
 use crate::cluster::{Changed, Cluster};
@@ -133,7 +133,7 @@ impl Group {
         let Changed { response, is_repeated } = self.change(request, |response| response.error_code).await?;
         // An empty group ends with its last offset.
         if is_repeated && response.error_code == ErrorCode::GroupIdNotFound.code() {
-            return Ok(partitions.iter().map(|partition| (partition.clone(), ErrorCode::None)).collect());
+            return Ok(partitions.iter().map(|partition| (partition.clone(), ErrorCode::None)).collect_map());
         }
         BrokerError::check(response.error_code, || self.about(), None)?;
         let mut codes = BTreeMap::new();

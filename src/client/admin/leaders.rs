@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, TopicPartition};
 use tokio::task::JoinSet;
 
 use crate::cluster::Cluster;
@@ -81,7 +81,7 @@ fn for_each<T>(
         };
         (partition, result)
     };
-    partitions.into_iter().map(result).collect()
+    partitions.into_iter().map(result).collect_map()
 }
 
 pub(super) fn missing_from_response(partition: &TopicPartition) -> ClientError {

@@ -14,7 +14,7 @@ use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use klamm_protocol::{ApiKey, ErrorCode};
-use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, LeaderEpoch, Offset, TopicPartition};
 
 use super::leaders::{ByPartition, missing_from_response, result_of, result_of_read};
 use super::{TIMEOUT_MS, by_topic, known};
@@ -118,7 +118,7 @@ impl Cluster {
             let both = start.and_then(|start| Ok((start, end?)));
             (partition, both)
         });
-        both.collect()
+        both.collect_map()
     }
 
     /// Looks up `timestamp` in partitions that `leader` leads.

@@ -9,7 +9,7 @@ use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, P
 use klamm_protocol::messages::describe_quorum_response::ReplicaState;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use klamm_types::{METADATA_TOPIC, Order as _, Uuid, print_duration, task};
+use klamm_types::{Collect as _, METADATA_TOPIC, Order as _, Uuid, print_duration, task};
 
 use super::{TIMEOUT_MS, known};
 use crate::cluster::Cluster;
@@ -68,7 +68,7 @@ impl Quorum {
         self.voters()
             .filter(|voter| voter.role != "leader" && !follows(voter))
             .map(|voter| voter.id)
-            .collect()
+            .collect_set()
     }
 
     pub fn leader(&self) -> Option<&QuorumMember> {

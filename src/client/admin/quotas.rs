@@ -6,7 +6,7 @@ use klamm_protocol::messages::alter_client_quotas_request::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
 };
 use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
-use klamm_types::Order as _;
+use klamm_types::{Collect as _, Order as _};
 
 use super::QuotaEntity;
 use crate::cluster::Cluster;
@@ -40,7 +40,7 @@ impl Cluster {
             let parts =
                 entry.entity.into_iter().map(|it| (it.entity_type.into(), it.entity_name.map(Into::into)));
             let quotas = entry.values.iter().map(|quota| (quota.key.to_string(), quota.value));
-            found.push((QuotaEntity::new(parts), quotas.collect()));
+            found.push((QuotaEntity::new(parts), quotas.collect_map()));
         }
         found.order_by(|(one, _), (other, _)| one.cmp(other));
         Ok(found)

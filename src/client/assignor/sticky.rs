@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use klamm_types::Collect as _;
+
 use super::{PartitionCounts, PartitionKey, Subscriber};
 
 /// The assignment being computed.
@@ -109,7 +111,7 @@ impl<'a> Balance<'a> {
         Self {
             members,
             shares: vec![BTreeSet::new(); members.len()],
-            loads: order.iter().map(|&member| (0, positions[member], member)).collect(),
+            loads: order.iter().map(|&member| (0, positions[member], member)).collect_set(),
             positions,
             subscribers,
         }

@@ -10,6 +10,7 @@ use klamm_net::outgoing::{Login, TokenEndpoint, TokenOrigin, TokenSource};
 use klamm_net::tls::TlsClient;
 use klamm_security::Secret;
 use klamm_security::jaas::Entry;
+use klamm_types::Collect as _;
 
 use super::properties::Property::{self, Sets};
 use super::properties::boolean;
@@ -123,7 +124,7 @@ impl BearerOptions {
         of_brokers: Option<TrustStore>,
     ) -> Result<Option<Login>, String> {
         let of_line = line.into_iter().flat_map(|line| line.prefixed("extension_"));
-        let extensions: BTreeMap<_, _> = of_line.chain(extensions.iter().cloned()).collect();
+        let extensions = of_line.chain(extensions.iter().cloned()).collect_map();
         let extensions = extensions.into_iter().collect();
         let origin = match (self.texts.get(COMMAND), self.text(URL, line).map(Address::parse).transpose()?) {
             (Some(command), _) => TokenOrigin::Command(command.clone()),

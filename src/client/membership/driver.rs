@@ -9,7 +9,7 @@ use std::time::Duration;
 use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::{ErrorCode, Request, Str};
-use klamm_types::{Clock, TopicName, TopicPartition, Uuid};
+use klamm_types::{Clock, Collect as _, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -380,7 +380,7 @@ fn partition_counts(metadata: &ClusterMetadata, is_meant: impl Fn(&str) -> bool)
         .map(|(name, topic)| {
             (name.as_str().into(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
         })
-        .collect()
+        .collect_map()
 }
 
 async fn names_of(group: &Group, ids: Vec<Uuid>) -> Result<BTreeMap<Uuid, Arc<str>>, ClientError> {
@@ -388,7 +388,7 @@ async fn names_of(group: &Group, ids: Vec<Uuid>) -> Result<BTreeMap<Uuid, Arc<st
     let request = MetadataRequest { topics: Some(topics.collect()), ..Default::default() };
     let response = group.cluster().any_metadata(&request).await?;
     let named = response.topics.iter().filter(|topic| topic.error_code == 0);
-    Ok(named.filter_map(|topic| Some((topic.topic_id, (&**topic.name.as_ref()?).into()))).collect())
+    Ok(named.filter_map(|topic| Some((topic.topic_id, (&**topic.name.as_ref()?).into()))).collect_map())
 }
 
 /// The currently subscribed topics and their partition counts.

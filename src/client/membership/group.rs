@@ -18,7 +18,7 @@ use klamm_protocol::messages::offset_fetch_request::{
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::mirror::{is_marked, mark};
 use klamm_protocol::{ErrorCode, Request, Str};
-use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, BrokerId, Collect as _, TopicName, TopicPartition, Uuid};
 
 use super::ConsumerGroupMetadata;
 use crate::cluster::coordinator::{Coordinator, Kind, leading_code};
@@ -240,7 +240,8 @@ impl Group {
         let mut outcomes = BTreeMap::new();
         if offsets.keys().any(|partition| known(partition).is_some()) && !self.commits_by_id().await? {
             // A commit by name would apply to a recreated topic, so compare the ids here.
-            let names: BTreeSet<&str> = offsets.keys().map(|partition| partition.topic.as_str()).collect();
+            let names: BTreeSet<&str> =
+                offsets.keys().map(|partition| partition.topic.as_str()).collect_set();
             let names: Vec<&str> = names.into_iter().collect();
             let metadata = self.cluster().metadata(Topics::Named { names: &names, create: false }).await?;
             let is_another = |partition: &&TopicPartition| {
@@ -445,5 +446,5 @@ pub(crate) fn committed_of(response: &OffsetFetchResponse, ids: &TopicIds) -> Co
             code => Some((partition, Err(code))),
         }
     });
-    found.collect()
+    found.collect_map()
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_protocol::ErrorCode;
-use klamm_types::{Boxed, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, Collect as _, TopicName, TopicPartition, Uuid};
 use tokio::sync::MutexGuard;
 
 use super::group::LastCommit;
@@ -63,7 +63,7 @@ impl Group {
             return Ok(());
         }
         // The ids are read before the offsets, so that a recreated topic rejects those of its predecessor.
-        let topics: BTreeSet<&TopicName> = partitions.iter().map(|it| &it.topic).collect();
+        let topics: BTreeSet<&TopicName> = partitions.iter().map(|it| &it.topic).collect_set();
         let names: Vec<&str> = topics.iter().map(|it| it.as_str()).collect();
         let metadata = self.cluster().metadata(Topics::Named { names: &names, create: false }).await?;
         let mut topic_ids = BTreeMap::new();

@@ -18,6 +18,7 @@ use klamm_protocol::messages::consumer_protocol_subscription::{
     ConsumerProtocolSubscription, TopicPartition as Owned,
 };
 use klamm_protocol::{Decoder, Message, encode_to_bytes};
+use klamm_types::Collect as _;
 
 use crate::assignor::{Assignor, PartitionKey, Subscriber};
 
@@ -90,7 +91,7 @@ pub(super) fn read_subscription(
     Some(Subscriber {
         member_id: member_id.to_owned(),
         instance_id: instance_id.map(str::to_owned),
-        topics: subscription.topics.iter().map(|topic| (&**topic).into()).collect(),
+        topics: subscription.topics.iter().map(|topic| (&**topic).into()).collect_set(),
         owned,
         generation,
     })

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use klamm_bucket::{PartitionKey, Tier};
 use klamm_log_reader::backup::Catalog;
 use klamm_record::BatchHeader;
-use klamm_types::{Boxed, TopicName, TopicPartition};
+use klamm_types::{Boxed, Collect as _, TopicName, TopicPartition};
 use parking_lot::Mutex;
 
 use crate::{
@@ -65,7 +65,7 @@ impl BackupSource {
     ) -> Self {
         let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
-        let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
+        let known = Mutex::new(names.filter(|name| selection.includes(name)).collect_set());
         Self {
             source,
             known,
@@ -93,7 +93,7 @@ impl BackupSource {
         if !names.is_empty() {
             let existing = self.source.unlisted(&names).await?;
             let deleted = names.iter().filter(|name| !existing.iter().any(|it| it.name == **name));
-            let deleted: BTreeSet<String> = deleted.map(ToString::to_string).collect();
+            let deleted: BTreeSet<String> = deleted.map(ToString::to_string).collect_set();
             known.retain(|name| !deleted.contains(name.as_str()));
             description.skipped.extend(existing);
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_bucket::{BucketError, PartitionKey, RemoteLog, Tier};
 use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::LogReader;
-use klamm_types::{Offset, Order as _, TopicPartition, suggest};
+use klamm_types::{Collect as _, Offset, Order as _, TopicPartition, suggest};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -48,7 +48,7 @@ pub(super) async fn describe(
     });
     // A restore may have created the topic again under its ID.
     keys.order_by_key(|key| key.created_at);
-    let keys: BTreeMap<_, _> = keys.into_iter().map(|key| (key.partition.clone(), key)).collect();
+    let keys = keys.into_iter().map(|key| (key.partition.clone(), key)).collect_map();
     let found = for_each(keys.into_values().map(|key| read(Arc::clone(tier), key))).await?;
     let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
     let checks = found

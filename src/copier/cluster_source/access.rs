@@ -6,7 +6,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, Cluster, ConnectionError};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::AclFilter;
-use klamm_types::Order as _;
+use klamm_types::{Collect as _, Order as _};
 
 use crate::{Acl, CopyError, Quota, SkippedItem, SkippedKind, acl_of};
 
@@ -72,11 +72,11 @@ pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, CopyError> {
 pub async fn read_quotas(cluster: &Cluster) -> Result<Vec<Quota>, CopyError> {
     let found = cluster.describe_quotas(None).await?.into_iter();
     Ok(found
-        .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect(), values })
+        .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect_map(), values })
         .collect())
 }
 
 async fn read_users(cluster: &Cluster) -> Result<BTreeSet<String>, CopyError> {
     let credentials = cluster.describe_credentials().await.map_err(|error| error.about(""))?;
-    Ok(credentials.into_iter().map(|credential| credential.user).collect())
+    Ok(credentials.into_iter().map(|credential| credential.user).collect_set())
 }

@@ -13,7 +13,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::fetch::{FetchOptions, FetchPosition, FetchResults, RawBatches};
 use klamm_client::{ClientError, EmptyFetch, EmptyFetches, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicPartition, suggest};
+use klamm_types::{BrokerId, Collect as _, TopicPartition, suggest};
 
 use super::ClusterSource;
 use crate::{Bounds, Cursor, EpochEnd, PartitionError, Read, ReadLimits};
@@ -66,7 +66,7 @@ impl ClusterSource {
             .iter()
             .zip(&outcomes)
             .filter(|(_, outcome)| matches!(outcome, Err(PartitionError::Transient(_))));
-        let names: BTreeSet<&str> = failed.map(|(cursor, _)| cursor.partition.topic.as_str()).collect();
+        let names: BTreeSet<&str> = failed.map(|(cursor, _)| cursor.partition.topic.as_str()).collect_set();
         let names: Vec<&str> = names.into_iter().collect();
         // The partitions come back by their new routes. If this fails, they fail again and it is repeated.
         if !names.is_empty()

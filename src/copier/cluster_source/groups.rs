@@ -9,7 +9,7 @@ use klamm_client::{BrokerError, ClientError, Cluster, Committed, Topics, optiona
 use klamm_config::ConfigSource;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
-use klamm_types::{BrokerId, OFFSETS_TOPIC, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, OFFSETS_TOPIC, TopicPartition};
 
 use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic};
 
@@ -150,7 +150,7 @@ async fn list(cluster: Cluster, broker: BrokerId) -> Result<Listed, ClientError>
         _ => GroupKind::Consumer,
     };
     let kinds: BTreeMap<&str, GroupKind> =
-        groups.iter().map(|group| (group.name.as_str(), kind_of(group.kind()))).collect();
+        groups.iter().map(|group| (group.name.as_str(), kind_of(group.kind()))).collect_map();
     let names = |is_share: bool| -> Vec<Str> {
         let matching = kinds.iter().filter(|(_, kind)| (**kind == GroupKind::Share) == is_share);
         matching.map(|(&name, _)| name.into()).collect()
@@ -209,7 +209,7 @@ async fn add_settings(cluster: &Cluster, groups: &mut [Group]) -> Result<(), Cli
             Err(error) => outcome = Err(BrokerError { message: None, ..error }.into()),
         }
         let own = configs.values_from(ConfigSource::DynamicGroupConfig);
-        groups[at].settings = own.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        groups[at].settings = own.map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map();
     }
     outcome
 }

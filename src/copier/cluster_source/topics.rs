@@ -11,7 +11,7 @@ use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Collect as _, TopicName, TopicPartition};
 
 use crate::{
     Bounds, PartitionError, Selection, SkippedItem, SkippedKind, Topic, absent_topic, kafka_default,
@@ -75,7 +75,7 @@ pub(super) async fn with_settings(
     let mut topics = Vec::with_capacity(selected.len());
     let resources: Vec<_> = selected.iter().map(|(name, _)| ConfigResource::topic(name.as_str())).collect();
     let described = cluster.describe_configs(None, &resources).await?;
-    let described: BTreeMap<&str, &Configs> = described.iter().map(|it| (it.name.as_str(), it)).collect();
+    let described: BTreeMap<&str, &Configs> = described.iter().map(|it| (it.name.as_str(), it)).collect_map();
     for (name, metadata) in selected {
         let replicas = metadata.partitions.iter().map(|partition| partition.replicas.len()).min();
         let mut topic = Topic {

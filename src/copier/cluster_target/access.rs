@@ -7,6 +7,7 @@ use klamm_client::{ClientError, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::acl::{ANY, PatternType, Permission};
 use klamm_security::authorization::{Operation, ResourceType};
+use klamm_types::Collect as _;
 
 use crate::{Acl, CopyError, Description, Quota, SkippedItem, SkippedKind, binding_of};
 
@@ -60,10 +61,10 @@ impl Access {
         let acls = match (&description.acls, scope) {
             (_, Scope::Nothing) => BTreeSet::new(),
             (None, _) => earlier.acls.clone(),
-            (Some(acls), Scope::Cluster) => acls.iter().cloned().collect(),
+            (Some(acls), Scope::Cluster) => acls.iter().cloned().collect_set(),
             (Some(acls), Scope::Topics) => {
                 let names = description.topics.iter().map(|topic| topic.name.as_str());
-                names.flat_map(|name| acls_of_topic(acls, name, name)).collect()
+                names.flat_map(|name| acls_of_topic(acls, name, name)).collect_set()
             }
         };
         let quotas = description.quotas.as_ref().unwrap_or(&earlier.quotas);
@@ -105,16 +106,16 @@ impl Access {
 
     async fn apply_quotas(&self, cluster: &Cluster, earlier: &Self) -> Result<(), CopyError> {
         let by_entity = |quotas: &[Quota]| -> std::collections::BTreeMap<_, _> {
-            quotas.iter().map(|it| (QuotaEntity::new(it.entity.clone()), it.values.clone())).collect()
+            quotas.iter().map(|it| (QuotaEntity::new(it.entity.clone()), it.values.clone())).collect_map()
         };
         let desired = by_entity(&self.quotas);
         let earlier = by_entity(&earlier.quotas);
-        for entity in desired.keys().chain(earlier.keys()).collect::<BTreeSet<_>>() {
+        for entity in desired.keys().chain(earlier.keys()).collect_set() {
             let desired = desired.get(entity);
             let earlier = earlier.get(entity);
             if desired != earlier {
                 let keys: BTreeSet<&String> =
-                    desired.into_iter().chain(earlier).flat_map(|it| it.keys()).collect();
+                    desired.into_iter().chain(earlier).flat_map(|it| it.keys()).collect_set();
                 let value = |key: &str| desired.and_then(|desired| desired.get(key)).copied();
                 let changes: Vec<_> = keys.into_iter().map(|key| (key.as_str(), value(key))).collect();
                 cluster.alter_quotas(entity, &changes, false).await?;

@@ -10,7 +10,7 @@ use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::mirror::is_marked;
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 
 use super::groups::{self, Existing};
 use crate::cluster_source::read_group_offsets;
@@ -20,18 +20,18 @@ use crate::{Checkpoint, Group, GroupKind, GroupOffset, SkippedItem, SkippedKind}
 pub(super) async fn delete(target: &Cluster, checkpoint: &Checkpoint) -> Vec<SkippedItem> {
     let Checkpoint { description, report, .. } = checkpoint;
     let unread = description.skipped.iter().filter(|item| item.kind == SkippedKind::Group);
-    let unread: BTreeSet<&str> = unread.map(|item| item.name.as_str()).collect();
+    let unread: BTreeSet<&str> = unread.map(|item| item.name.as_str()).collect_set();
     if unread.contains("") || description.topics.is_empty() {
         return Vec::new();
     }
     // The checkpoint has no offsets for a partition that has stopped.
     let complete = report.partitions.iter().filter(|it| it.complete && it.error.is_none());
-    let complete: BTreeSet<TopicPartition> = complete.map(|it| it.topic_partition()).collect();
+    let complete: BTreeSet<TopicPartition> = complete.map(|it| it.topic_partition()).collect_set();
     let in_source: BTreeMap<(&str, TopicPartition), i64> = (description.groups.iter())
         .flat_map(|group| {
             group.offsets.iter().map(|it| ((group.name.as_str(), it.topic_partition()), it.offset))
         })
-        .collect();
+        .collect_map();
     let mut skipped = Vec::new();
     let mut stale = Vec::new();
     let mut unmarked = Vec::new();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use klamm_client::admin::{ConfigResource, concurrently};
 use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata};
 use klamm_protocol::ErrorCode;
-use klamm_types::{Order as _, TopicPartition, suggest};
+use klamm_types::{Collect as _, Order as _, TopicPartition, suggest};
 
 use super::settings;
 use crate::cluster_source::ClusterSource;
@@ -169,7 +169,7 @@ async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> R
             }
             GroupKind::Consumer | GroupKind::Streams => {
                 let offsets =
-                    offsets.iter().map(|it| (it.topic_partition(), committed(it, existing))).collect();
+                    offsets.iter().map(|it| (it.topic_partition(), committed(it, existing))).collect_map();
                 handle.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?
             }
         };
@@ -197,10 +197,10 @@ pub async fn present_offsets(
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let found = match kind {
         GroupKind::Share => handle.share_offsets().await.map(|all| {
-            all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.start?))).collect()
+            all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.start?))).collect_map()
         }),
         GroupKind::Consumer | GroupKind::Streams => handle.committed(None, false).await.map(|all| {
-            all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.offset))).collect()
+            all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.offset))).collect_map()
         }),
     };
     match found {

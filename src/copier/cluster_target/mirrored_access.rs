@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klamm_client::Cluster;
-use klamm_types::Uuid;
+use klamm_types::{Collect as _, Uuid};
 
 use super::access::{Access, Scope};
 use super::surplus;
@@ -59,7 +59,7 @@ impl MirroredAccess {
             }
         }
         if !source.topics.is_empty() {
-            self.topic_ids = source.topics.iter().filter_map(|topic| topic.id).collect();
+            self.topic_ids = source.topics.iter().filter_map(|topic| topic.id).collect_set();
         }
         Ok(self.skipped.iter().chain(self.surplus.iter().flatten()).cloned().collect())
     }

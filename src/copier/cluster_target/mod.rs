@@ -26,7 +26,7 @@ use klamm_client::{Assignment, Bootstrap, ClientError, Cluster, IsolationLevel};
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
-use klamm_types::{Boxed, LeaderEpoch, Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, Collect as _, LeaderEpoch, Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid};
 use mirrored_access::MirroredAccess;
 pub(crate) use own_records::has_holes;
 pub use own_records::{cuts_to_reopen, has_records};
@@ -157,8 +157,9 @@ impl ClusterTarget {
         let names: Vec<&str> = description.topics.iter().map(|topic| topic.name.as_str()).collect();
         let present = self.topics.mirrors.describe(Some(&names)).await?;
         let mut present: BTreeMap<String, MirrorTopic> =
-            present.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
-        let missing: BTreeSet<&str> = names.into_iter().filter(|name| !present.contains_key(*name)).collect();
+            present.into_iter().map(|topic| (topic.name.clone(), topic)).collect_map();
+        let missing: BTreeSet<&str> =
+            names.into_iter().filter(|name| !present.contains_key(*name)).collect_set();
         let work = description.topics.iter().map(|topic| {
             let source = self.topics.source_of(description.cluster_id.as_deref(), topic);
             let known = self.copies.get(&topic.name).cloned();
@@ -363,11 +364,10 @@ impl ClusterTarget {
             self.recheck_at = now + RECHECK_INTERVAL;
         }
         let in_source: BTreeMap<&String, &Group> =
-            checkpoint.description.groups.iter().map(|it| (&it.name, it)).collect();
+            checkpoint.description.groups.iter().map(|it| (&it.name, it)).collect_map();
         self.groups.retain(|name, stored| {
-            let partitions = |group: &Group| {
-                group.offsets.iter().map(GroupOffset::topic_partition).collect::<BTreeSet<_>>()
-            };
+            let partitions =
+                |group: &Group| group.offsets.iter().map(GroupOffset::topic_partition).collect_set();
             let is_whole = in_source
                 .get(name)
                 .is_some_and(|now| *now == stored || partitions(stored).is_subset(&partitions(now)));
@@ -387,7 +387,7 @@ impl ClusterTarget {
             skipped.extend(kept);
         }
         let failed = skipped.iter().filter(|item| item.kind == SkippedKind::Group);
-        let failed: BTreeSet<&str> = failed.map(|item| item.name.as_str()).collect();
+        let failed: BTreeSet<&str> = failed.map(|item| item.name.as_str()).collect_set();
         let stored = changed.into_iter().filter(|group| !failed.contains(group.name.as_str()));
         self.groups.extend(stored.map(|group| (group.name.clone(), group)));
         skipped

@@ -6,6 +6,7 @@ use klamm_client::admin::{ConfigChange, ConfigResource, Configs};
 use klamm_client::{ClientError, Cluster};
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy, ConfigSource};
 use klamm_protocol::ErrorCode;
+use klamm_types::Collect as _;
 
 use crate::{KAFKA_DEFAULTS, SkippedItem, SkippedKind};
 
@@ -25,7 +26,7 @@ impl Described {
         let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
         let sources = [ConfigSource::DynamicTopicConfig, ConfigSource::DynamicGroupConfig];
         let own = sources.into_iter().flat_map(|source| configs.values_from(source));
-        Self { own: own.map(owned).collect(), effective: configs.values().map(owned).collect() }
+        Self { own: own.map(owned).collect_map(), effective: configs.values().map(owned).collect_map() }
     }
 
     /// `None` if it was not described.
@@ -46,7 +47,7 @@ impl Described {
 
     /// The changes among `desired` that would have an effect.
     pub fn lacking(&self, desired: impl IntoIterator<Item = (String, Option<String>)>) -> Changes {
-        desired.into_iter().filter(|(key, value)| self.own.get(key) != value.as_ref()).collect()
+        desired.into_iter().filter(|(key, value)| self.own.get(key) != value.as_ref()).collect_map()
     }
 }
 
@@ -57,7 +58,7 @@ pub fn overridden_defaults(values: &Settings) -> Settings {
         .into_iter()
         .filter(differs)
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect()
+        .collect_map()
 }
 
 /// The values that a topic takes from the cluster's brokers for [`KAFKA_DEFAULTS`]. Empty if the client may not read them.
@@ -76,7 +77,7 @@ pub async fn topic_defaults(cluster: &Cluster) -> Result<Settings, ClientError> 
             .find_map(|prefix| brokers.value(&format!("{prefix}{key}")))
             .map(str::to_owned),
     };
-    Ok(KAFKA_DEFAULTS.iter().filter_map(|(key, _)| Some(((*key).to_owned(), value(key)?))).collect())
+    Ok(KAFKA_DEFAULTS.iter().filter_map(|(key, _)| Some(((*key).to_owned(), value(key)?))).collect_map())
 }
 
 /// Waits for a new topic to become known.

@@ -3,13 +3,11 @@
 //! The source may have removed them while no mirror was running. They may as well be the target's own, and nothing
 //! records which, so they are not removed.
 
-use std::collections::BTreeSet;
-
 use klamm_client::Cluster;
 use klamm_client::admin::QuotaEntity;
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::PatternType;
-use klamm_types::{Suggestion, suggest};
+use klamm_types::{Collect as _, Suggestion, suggest};
 
 use super::access::{Access, Scope, acl_text};
 use crate::cluster_source::{read_acls, read_quotas};
@@ -80,11 +78,11 @@ async fn acls(
 async fn quotas(target: &Cluster, desired: &Access) -> Result<Vec<String>, CopyError> {
     let present = read_quotas(target).await?;
     let mut names = Vec::new();
-    let desired: BTreeSet<_> = desired
+    let desired = desired
         .quotas
         .iter()
         .flat_map(|quota| quota.values.keys().map(move |key| (&quota.entity, key)))
-        .collect();
+        .collect_set();
     for quota in &present {
         let entity = QuotaEntity::new(quota.entity.clone());
         for key in quota.values.keys().filter(|&key| !desired.contains(&(&quota.entity, key))) {

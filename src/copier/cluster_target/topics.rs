@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klamm_client::admin::{ConfigResource, LATEST};
 use klamm_client::mirror::{MirrorSource, MirrorState, MirrorTopic, Mirrors, NewMirrorTopic};
 use klamm_client::{ClientError, Cluster, IsolationLevel};
-use klamm_types::{Offset, SCHEMAS_TOPIC, TopicPartition, Uuid};
+use klamm_types::{Collect as _, Offset, SCHEMAS_TOPIC, TopicPartition, Uuid};
 
 use super::own_records::cuts_to_reopen;
 use super::replication::Replication;
@@ -283,7 +283,7 @@ impl Topics {
     ) -> Result<Vec<SkippedItem>, ClientError> {
         let resource = &ConfigResource::topic(topic.name.as_str());
         let mut changes: Changes =
-            desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+            desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect_map();
         for (key, default) in present.overridden_defaults() {
             changes.entry(key).or_insert(Some(default));
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use klamm_log_reader::backup::Catalog;
+use klamm_types::Collect as _;
 
 use super::Store;
 use crate::{Description, Notice};
@@ -17,7 +18,7 @@ impl Store {
             catalog.acls = acls.into_iter().cloned().collect();
         }
         if let Some(quotas) = &source.quotas {
-            let entities: BTreeSet<_> = quotas.iter().map(|quota| &quota.entity).collect();
+            let entities = quotas.iter().map(|quota| &quota.entity).collect_set();
             catalog.lost_quotas.retain(|quota| keeps_lost && !entities.contains(&quota.entity));
             catalog.quotas = quotas.iter().chain(&catalog.lost_quotas).cloned().collect();
         }

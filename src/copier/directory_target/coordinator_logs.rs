@@ -19,7 +19,9 @@ use klamm_protocol::messages::share_group_state_partition_metadata_value::{
     ShareGroupStatePartitionMetadataValue, TopicPartitionsInfo,
 };
 use klamm_record::{BatchBuilder, Compression, DecompressionLimits, Scratch, batches};
-use klamm_types::{LeaderEpoch, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TopicName, TopicPartition, Uuid, random};
+use klamm_types::{
+    Collect as _, LeaderEpoch, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TopicName, TopicPartition, Uuid, random,
+};
 
 use super::Store;
 use super::logs::{Slot, partitions_of};
@@ -104,7 +106,7 @@ impl Store {
                     settings: settings
                         .iter()
                         .map(|&(key, value)| (key.to_owned(), value.to_owned()))
-                        .collect(),
+                        .collect_map(),
                     ..Topic::default()
                 };
                 let mut catalog = self.catalog.clone();

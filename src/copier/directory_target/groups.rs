@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klamm_log_reader::backup::{Catalog, Cut, Group, GroupOffset, Run};
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 
 use crate::{Description, GroupKind, SkippedKind};
 
@@ -37,11 +37,11 @@ impl Groups {
             if group.is_share != is_share {
                 *group = Group { is_share, offsets: Vec::new() };
             }
-            let mut offsets: BTreeMap<_, _> = group
+            let mut offsets = group
                 .offsets
                 .drain(..)
                 .map(|offset| ((offset.topic.clone(), offset.partition), offset))
-                .collect();
+                .collect_map();
             for found in &found.offsets {
                 let key = (found.topic.to_string(), found.partition);
                 let unchanged = offsets.get(&key).filter(|known| known.offset == found.offset);

@@ -10,7 +10,7 @@ use klamm_storage::disk::try_for_each_overlapped;
 use klamm_storage::{
     Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
 };
-use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, Offset, TopicName, TopicPartition, Uuid};
 
 use super::Settings;
 use crate::{Context as _, CopyError};
@@ -107,7 +107,7 @@ impl Logs {
 
     pub(super) fn recall_completion(&mut self, run: &Run, catalog: &Catalog) {
         // A topic may have become a superseded log since.
-        let names: BTreeMap<_, _> = run.catalog.topics.iter().map(|(name, topic)| (topic.id, name)).collect();
+        let names = run.catalog.topics.iter().map(|(name, topic)| (topic.id, name)).collect_map();
         for (partition, slot) in &mut self.slots {
             if let Some(topic) = catalog.topics.get(partition.topic.as_str())
                 && let Some(name) = names.get(&topic.id)

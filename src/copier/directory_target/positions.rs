@@ -10,7 +10,7 @@ use klamm_client::shipping::{Evidence, evidence_of, topic_of};
 use klamm_log_reader::backup::{Backup, Run, Topic};
 use klamm_storage::cleaner::{CleanError, Cleaning, Progress};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Offset, TopicName, TopicPartition, random};
+use klamm_types::{Collect as _, Offset, TopicName, TopicPartition, random};
 
 use super::Store;
 use super::logs::{Slot, partitions_of};
@@ -126,7 +126,7 @@ impl Store {
         Ok(if removed * RECORDS_PER_REMOVED < records {
             BTreeSet::new()
         } else {
-            replacing.into_values().collect()
+            replacing.into_values().collect_set()
         })
     }
 

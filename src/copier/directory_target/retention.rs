@@ -1,12 +1,10 @@
 //! `--keep`: deletes what is older than the time to keep and what the source has deleted too. A backup therefore never has
 //! less than its source, and a compacted topic loses no key by age.
 
-use std::collections::BTreeSet;
-
 use klamm_log_reader::backup::{Catalog, Topic};
 use klamm_record::BatchHeader;
 use klamm_storage::StorageError;
-use klamm_types::{Offset, TopicName, TopicPartition};
+use klamm_types::{Collect as _, Offset, TopicName, TopicPartition};
 
 use super::logs::{Slot, partitions_of};
 use super::tails::batches_before;
@@ -122,7 +120,7 @@ impl Store {
         // The start of a log that does not continue the copy may be that of other records.
         let continued =
             report.partitions.iter().filter(|it| it.error.is_none() && (it.complete || it.records > 0));
-        let continued: BTreeSet<_> = continued.map(crate::PartitionReport::topic_partition).collect();
+        let continued = continued.map(crate::PartitionReport::topic_partition).collect_set();
         for (partition, bounds) in description.topics.iter().flat_map(|topic| topic.topic_partitions()) {
             let Some(bounds) = bounds.filter(|_| continued.contains(&partition)) else { continue };
             let deleted_to = match description.losses.get(&partition).copied() {

@@ -1,10 +1,8 @@
 //! Brings the catalog's topics in line with the source's. It only adds: what the source has deleted is marked and kept.
 
-use std::collections::BTreeMap;
-
 use klamm_log_reader::backup as lists;
 use klamm_log_reader::backup::Catalog;
-use klamm_types::{TopicName, Uuid, random};
+use klamm_types::{Collect as _, TopicName, Uuid, random};
 
 use super::Store;
 use crate::description::DELETE_RETENTION_MS;
@@ -65,8 +63,8 @@ impl Store {
         if !self.directory.ignores_case() {
             return Vec::new();
         }
-        let mut taken: BTreeMap<_, _> =
-            self.catalog.topics.keys().map(|name| (name.to_lowercase(), name.as_str())).collect();
+        let mut taken =
+            self.catalog.topics.keys().map(|name| (name.to_lowercase(), name.as_str())).collect_map();
         let mut colliding = Vec::new();
         for name in description.topics.iter().map(|topic| &topic.name) {
             let other = *taken.entry(name.as_str().to_lowercase()).or_insert(name.as_str());
@@ -170,7 +168,7 @@ fn partition_count(topic: &Topic) -> i32 {
 
 /// Marks the ACLs and quotas that the source has lost. It must precede adding the source's new topics, which hide the loss.
 fn note_loss(catalog: &mut Catalog, source: &Description) {
-    let topic_ids = catalog.topics.values().filter_map(source_id).collect();
+    let topic_ids = catalog.topics.values().filter_map(source_id).collect_set();
     if source.has_lost_all(&topic_ids, &catalog.acls, &catalog.quotas) {
         catalog.lost_acls.clone_from(&catalog.acls);
         catalog.lost_quotas.clone_from(&catalog.quotas);

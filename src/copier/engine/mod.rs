@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_types::{Boxed, Clock, SystemClock, TopicName, TopicPartition};
+use klamm_types::{Boxed, Clock, Collect as _, SystemClock, TopicName, TopicPartition};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -194,13 +194,13 @@ impl Engine<'_> {
         self.report_skipped(&description.skipped);
         self.report_skipped(&prepared.skipped);
         self.forget_replaced_topics(&description);
-        self.leave_promoted(&mut description, prepared.promoted.into_iter().collect());
+        self.leave_promoted(&mut description, prepared.promoted.into_iter().collect_set());
         for name in &prepared.lost {
             self.observer.event(Event::Partition(name, PartitionEvent::LostInTarget));
         }
         let restarted = prepared.restarted.into_iter().chain(prepared.lost);
         self.partitions.all.extend(restarted.map(|name| (name, Partition::new())));
-        let rejected: BTreeMap<TopicName, PartitionError> = prepared.rejected.into_iter().collect();
+        let rejected: BTreeMap<TopicName, PartitionError> = prepared.rejected.into_iter().collect_map();
         for topic in &description.topics {
             for (name, bounds) in topic.topic_partitions() {
                 self.admit(&name, bounds, rejected.get(&topic.name));

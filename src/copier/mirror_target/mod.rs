@@ -10,7 +10,7 @@ pub use fail_back::{Demotion, FailBack};
 use klamm_client::admin::EpochQuery;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, ClientError, Cluster};
-use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{Boxed, Collect as _, Offset, TopicName, TopicPartition, Uuid, plural};
 use saved::{SaveDirectory, Saved};
 
 use crate::cluster_target::access::Scope;
@@ -143,7 +143,7 @@ impl MirrorTarget {
     async fn still_promoted(&self) -> Result<BTreeSet<TopicName>, ClientError> {
         let present = describe(&self.mirrors, self.promoted.iter()).await?;
         let is_own = |name: &&TopicName| present.get(name.as_str()).is_none_or(is_promoted);
-        Ok(self.promoted.iter().filter(is_own).cloned().collect())
+        Ok(self.promoted.iter().filter(is_own).cloned().collect_set())
     }
 
     /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds
@@ -210,7 +210,7 @@ impl MirrorTarget {
             .zip(outcomes)
             .filter(|(_, outcome)| matches!(outcome, Err(PartitionError::Permanent(_))));
         let failed: Vec<_> = failed.collect();
-        let names: BTreeSet<&TopicName> = failed.iter().map(|(partition, _)| &partition.topic).collect();
+        let names: BTreeSet<&TopicName> = failed.iter().map(|(partition, _)| &partition.topic).collect_set();
         let present = describe(&self.mirrors, names.into_iter()).await?;
         for (partition, outcome) in failed {
             if present.get(partition.topic.as_str()).is_some_and(is_promoted) {
@@ -322,7 +322,7 @@ impl MirrorTarget {
         };
         let open = log.open_transactions.iter().map(|open| (open.producer_id.0, open.first_offset.0));
         let reopened: BTreeMap<i64, i64> =
-            open.filter(|(producer, _)| saved.has_commit_of(*producer)).collect();
+            open.filter(|(producer, _)| saved.has_commit_of(*producer)).collect_map();
         let Some(start) = reopened.values().min().map(|first| log.start.0.max(*first)) else { return Ok(()) };
         let assignment = Assignment {
             partition: partition.clone(),
@@ -385,7 +385,7 @@ pub async fn describe(
 ) -> Result<BTreeMap<String, MirrorTopic>, ClientError> {
     let names: Vec<&str> = names.map(TopicName::as_str).collect();
     let topics = if names.is_empty() { Vec::new() } else { mirrors.describe(Some(&names)).await? };
-    Ok(topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect())
+    Ok(topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect_map())
 }
 
 impl Target for MirrorTarget {

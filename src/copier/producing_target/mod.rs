@@ -16,7 +16,7 @@ use comparison::compare;
 use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
 use klamm_client::{ClientError, Cluster};
 use klamm_config::CLEANUP_POLICY;
-use klamm_types::{Boxed, Offset, ProducerId, TopicName, TopicPartition};
+use klamm_types::{Boxed, Collect as _, Offset, ProducerId, TopicName, TopicPartition};
 pub use meter::Meter;
 use resume_group::{Entry, Producer, ResumeGroup};
 use suspension::MAX_MESSAGE_BYTES;
@@ -276,7 +276,7 @@ impl ProducingTarget {
                 },
             )
         };
-        Ok((0..).zip(&stored.logs).enumerate().map(entry).collect())
+        Ok((0..).zip(&stored.logs).enumerate().map(entry).collect_map())
     }
 
     /// The groups of a finished topic, with the target's offsets.
@@ -316,7 +316,7 @@ fn group_offsets(stored: &StoredTopic, partition: &TopicPartition) -> BTreeSet<O
         let at = group.offsets.binary_search_by_key(&partition.partition, |it| it.partition).ok()?;
         group.offsets.get(at)
     });
-    offsets.map(|it| Offset(it.offset)).collect()
+    offsets.map(|it| Offset(it.offset)).collect_set()
 }
 
 fn translated(stored: &StoredTopic, inspection: &Inspection, totals: &[Totals]) -> Produced {

@@ -10,7 +10,7 @@ use klamm_client::{
 };
 use klamm_protocol::ErrorCode;
 use klamm_record::ProducerState;
-use klamm_types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use klamm_types::{Collect as _, OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use crate::CopyError;
@@ -92,7 +92,7 @@ impl ResumeGroup {
         let own = offsets.into_iter().filter(|(partition, _)| partition.topic == self.topic);
         Ok(own
             .filter_map(|(at, it)| Some((at.partition, serde_json::from_str(&it.ok()?.metadata).ok()?)))
-            .collect())
+            .collect_map())
     }
 
     pub(super) async fn write(&self, entries: &BTreeMap<i32, Entry>) -> Result<(), ClientError> {
@@ -102,7 +102,7 @@ impl ResumeGroup {
                 Committed { offset: entry.base, leader_epoch: -1, metadata, ..Committed::default() };
             (TopicPartition::new(self.topic.clone(), *partition), committed)
         };
-        let offsets = entries.iter().map(offset).collect();
+        let offsets = entries.iter().map(offset).collect_map();
         let offsets = &offsets;
         // The metadata may lack a new topic too.
         let attempt = |cluster| async move {

@@ -6,6 +6,7 @@
 use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientError, Cluster};
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy, deletes_more};
+use klamm_types::Collect as _;
 
 use crate::cluster_target::settings::{self, Changes, Described, Settings};
 use crate::{CopyError, SkippedItem};
@@ -24,7 +25,7 @@ const TIMESTAMPS: [(&str, &str); 4] = [
 pub(super) fn last_settings(desired: &Settings) -> Changes {
     let suspended = RETENTION.iter().chain(&TIMESTAMPS).map(|(key, _)| *key);
     let keys = suspended.chain([CLEANUP_POLICY, MAX_MESSAGE_BYTES]);
-    keys.map(|key| (key.to_owned(), desired.get(key).cloned())).collect()
+    keys.map(|key| (key.to_owned(), desired.get(key).cloned())).collect_map()
 }
 
 /// Applies the `desired` settings that are not suspended. Returns those that the target rejects.
@@ -35,7 +36,7 @@ pub(super) async fn begin(
     desired: &Settings,
 ) -> Result<Vec<SkippedItem>, ClientError> {
     let mut changes: Changes =
-        desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+        desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect_map();
     changes.remove(CLEANUP_POLICY);
     for (key, value) in RETENTION.into_iter().chain(TIMESTAMPS) {
         changes.remove(key);

@@ -20,7 +20,7 @@ use klamm_log_reader::backup::Catalog;
 use klamm_storage::checkpoint::SOCKET_FILE;
 use klamm_storage::disk::OpenDirectory;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Boxed, Clock, Offset, SystemClock, TopicPartition};
+use klamm_types::{Boxed, Clock, Collect as _, Offset, SystemClock, TopicPartition};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 
@@ -245,7 +245,7 @@ impl Origin for FileSource {
                     .iter()
                     .flat_map(Topic::topic_partitions)
                     .map(|(it, _)| (it, SourceLoss::Unknown))
-                    .collect()
+                    .collect_map()
             })
         })
     }

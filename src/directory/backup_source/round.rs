@@ -16,7 +16,9 @@ use klamm_protocol::mirror::MirrorState;
 use klamm_record::BatchHeader;
 use klamm_storage::DamageKind;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{OFFSETS_TOPIC, Offset, Order as _, TargetFlags, TopicName, TopicPartition, Uuid};
+use klamm_types::{
+    Collect as _, OFFSETS_TOPIC, Offset, Order as _, TargetFlags, TopicName, TopicPartition, Uuid,
+};
 
 use super::reading::{SourceLog, classified};
 use crate::description::{self, access_of, groups_of};
@@ -306,7 +308,7 @@ fn left_out_of_metadata(stored: &StoredGroups) -> Vec<SkippedItem> {
         ]);
         return items;
     };
-    let users: BTreeSet<&str> = image.scram_credentials().map(|it| it.name.as_str()).collect();
+    let users: BTreeSet<&str> = image.scram_credentials().map(|it| it.name.as_str()).collect_set();
     let why = "a backup has no SCRAM credentials; 'klamm users add' creates them in the target";
     let mut items: Vec<_> =
         users.iter().map(|user| SkippedItem::warning(SkippedKind::User, user, why)).collect();

@@ -11,7 +11,7 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::tier_file::read_tier_url;
 use klamm_storage::{Damage, DamageKind};
-use klamm_types::{TargetFlags, TopicName, TopicPartition, Uuid, abbreviated_list, suggest};
+use klamm_types::{Collect as _, TargetFlags, TopicName, TopicPartition, Uuid, abbreviated_list, suggest};
 
 use super::{Choice, Contents, groups_by_topic, tiered};
 use crate::description::{access_of, described, groups_of, has_unknown_retention};
@@ -197,7 +197,7 @@ fn note_only_in_tier(directory: &Directory, choice: Choice<'_>, contents: &mut C
                 .push(format!("the tier may have further partitions, but cannot be read: {why}"));
         }
     };
-    let topics: BTreeSet<&TopicName> = absent.iter().map(|it| &it.topic).collect();
+    let topics: BTreeSet<&TopicName> = absent.iter().map(|it| &it.topic).collect_set();
     for name in topics.into_iter().filter(|name| choice.selection.includes(name)) {
         contents.defects.push(format!(
             "the tier has partitions of topic {name} that have no folder here, and they are left out; {} restores the \

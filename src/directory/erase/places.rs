@@ -10,7 +10,7 @@ use klamm_storage::erasure::is_discarded_segment;
 use klamm_storage::journal::is_kept_journal;
 use klamm_storage::log_files::parse_file_name;
 use klamm_storage::{DIR_NAME_MAX, DirKind, PartitionDir};
-use klamm_types::{Order as _, TopicName};
+use klamm_types::{Collect as _, Order as _, TopicName};
 
 use super::node::Node;
 
@@ -99,8 +99,8 @@ impl Node {
         let dead_letters: BTreeSet<String> = image
             .config_resources()
             .filter_map(|it| image.configs(it).get(DEAD_LETTER_TOPIC).cloned())
-            .collect();
-        let names: BTreeSet<&TopicName> = image.topics().iter().map(|it| &it.name).collect();
+            .collect_set();
+        let names: BTreeSet<&TopicName> = image.topics().iter().map(|it| &it.name).collect_set();
         for name in names.into_iter().filter(|name| *name != topic) {
             if name.is_superseded(topic) {
                 places.topics.push((name.clone(), "a backup has kept it; erase there too"));

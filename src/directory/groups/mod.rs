@@ -19,7 +19,7 @@ use klamm_coordinator::GroupRecord;
 use klamm_protocol::in_flight::InFlight;
 use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, first_as_batch};
-use klamm_types::{OFFSETS_TOPIC, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, OFFSETS_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use self::replay::{ReplayPosition, Replayed};
 use self::shares::ShareReplay;
@@ -272,7 +272,7 @@ impl StoredGroups {
                     .iter()
                     .flat_map(|value| &value.assigned_partitions)
                     .filter_map(|topic| Some((self.name_of(topic.topic_id)?, topic.partitions.clone())))
-                    .collect();
+                    .collect_map();
                 let Some(value) = value else { return };
                 let members = &mut self.group(&key.group_id).members;
                 if let Some(member) = members.get_mut(&*key.member_id) {
@@ -307,8 +307,9 @@ impl StoredGroups {
             }
             GroupRecord::ShareGroupCurrentMemberAssignment(key, Some(value)) => {
                 let assigned = value.assigned_partitions.into_iter();
-                let named =
-                    assigned.filter_map(|one| Some((self.name_of(one.topic_id)?, one.partitions))).collect();
+                let named = assigned
+                    .filter_map(|one| Some((self.name_of(one.topic_id)?, one.partitions)))
+                    .collect_map();
                 if let Some(member) = self.group(&key.group_id).members.get_mut(&*key.member_id) {
                     member.epoch = Some(value.member_epoch);
                     member.assignment = named;

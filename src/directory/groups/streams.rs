@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_coordinator::GroupRecord;
 use klamm_protocol::messages::streams_group_current_member_assignment_value::TaskIds;
+use klamm_types::Collect as _;
 
 use super::view::{Inputs, MemberView, Tasks};
 
@@ -39,7 +40,7 @@ impl StoredStreams {
             }
             GroupRecord::StreamsGroupCurrentMemberAssignment(key, Some(value)) => {
                 let tasks = |ids: Vec<TaskIds>| -> Tasks {
-                    ids.into_iter().map(|ids| (ids.subtopology_id.to_string(), ids.partitions)).collect()
+                    ids.into_iter().map(|ids| (ids.subtopology_id.to_string(), ids.partitions)).collect_map()
                 };
                 let member = self.member(&key.member_id);
                 member.epoch = Some(value.member_epoch);
@@ -65,7 +66,7 @@ impl StoredStreams {
     pub(super) fn members(&self) -> Vec<MemberView> {
         let complete = |member: &MemberView| {
             let active = member.streams.iter().map(|streams| &streams.active_tasks);
-            let assignment = active.flat_map(|tasks| self.inputs.partitions_of(tasks)).collect();
+            let assignment = active.flat_map(|tasks| self.inputs.partitions_of(tasks)).collect_map();
             MemberView { topics: self.inputs.topics(), assignment, ..member.clone() }
         };
         self.members.values().map(complete).collect()

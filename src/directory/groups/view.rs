@@ -1,10 +1,10 @@
 //! Descriptions of groups, independent of whether they come from a cluster or a log directory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_protocol::Str;
-use klamm_types::{Order as _, TopicPartition};
+use klamm_types::{Collect as _, Order as _, TopicPartition};
 use serde::{Serialize, Serializer};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -73,7 +73,7 @@ impl Inputs {
     }
 
     pub fn topics(&self) -> Vec<String> {
-        self.0.values().flatten().cloned().collect::<BTreeSet<_>>().into_iter().collect()
+        self.0.values().flatten().cloned().collect_set().into_iter().collect()
     }
 
     /// The partitions that these tasks read: task `0_3` reads partition 3 of each input of subtopology 0.

@@ -10,7 +10,7 @@ use klamm_log_reader::{
 };
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{Damage, DirKind, PartitionDir, StorageError};
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Collect as _, Offset, TopicPartition};
 
 /// Some of the segments of a directory.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl ChosenSegments {
                 all.entry(file.base).or_insert(LoneSegment { path, bytes: file.bytes, copy: None });
             }
         }
-        let is_named = all.keys().map(|base| (*base, named.contains_key(base))).collect();
+        let is_named = all.keys().map(|base| (*base, named.contains_key(base))).collect_map();
         Ok(Self { is_named, whole: log_of_segments(partition_dir, partition, all) })
     }
 

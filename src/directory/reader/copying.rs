@@ -10,7 +10,7 @@ use klamm_metadata::Image;
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::RECOVERY_POINT_FILE;
 use klamm_storage::{DamageKind, StorageError};
-use klamm_types::{METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use super::Directory;
 use super::log_dirs::without_lost_dirs;
@@ -108,7 +108,7 @@ impl Directory {
         if image.is_some() && (self.is_in_use()? || self.location.is_bucket()) {
             return Ok(topics);
         }
-        let mut ids: BTreeSet<Uuid> = topics.values().filter_map(|topic| topic.id).collect();
+        let mut ids: BTreeSet<Uuid> = topics.values().filter_map(|topic| topic.id).collect_set();
         for partition in self.partitions_of_files()? {
             if let Some(listed) = image.and_then(|image| image.topic(partition.topic.as_str())) {
                 if !listed.partitions.contains_key(&partition.partition) {
@@ -134,8 +134,7 @@ impl Directory {
 
     /// Those that have a folder. Without the metadata, only the checkpoint of a clean shutdown shows that a folder is lost.
     fn partitions_of_files(&self) -> Result<BTreeSet<TopicPartition>, StorageError> {
-        let mut partitions: BTreeSet<_> =
-            self.current_partition_dirs().map(|it| it.partition.clone()).collect();
+        let mut partitions = self.current_partition_dirs().map(|it| it.partition.clone()).collect_set();
         for reader in self.readers() {
             if self.intact_image().is_none() && reader.is_clean()? {
                 let points = reader.checkpoint(RECOVERY_POINT_FILE)?.into_iter();

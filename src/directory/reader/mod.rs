@@ -46,8 +46,8 @@ use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
 use klamm_types::{
-    BrokerId, LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName,
-    TopicPartition, Uuid,
+    BrokerId, Collect as _, LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TRANSACTION_STATE_TOPIC,
+    TopicName, TopicPartition, Uuid,
 };
 pub use lag::unread;
 pub use metadata::read_image;
@@ -496,7 +496,7 @@ impl Directory {
                 let overrides = image.configs(&ConfigResource::topic(&topic.topic));
                 topic.min_insync_replicas = self.min_insync_replicas(&topic.topic);
                 topic.configs =
-                    overrides.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+                    overrides.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect_map();
             }
             for view in &mut topic.partitions {
                 let partition = TopicPartition::new(name.clone(), view.partition);

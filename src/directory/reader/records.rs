@@ -10,7 +10,7 @@ use klamm_log_reader::{LogCursor, LogReader, LogTransactions, OtherTimes, Transa
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::{Damage, DamageKind, StorageError};
-use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid, suggest};
+use klamm_types::{Clock as _, Collect as _, Offset, SystemClock, TopicName, TopicPartition, Uuid, suggest};
 
 use super::skipped::SkippedOffsets;
 use super::{Directory, Finding, Severity, check_log_directory};
@@ -568,7 +568,7 @@ pub fn added_readers(topic: &TopicName, readers: &[PartitionReader]) -> Vec<Part
     let Some(model) = own().find(|reader| reader.is_of_whole_topic && reader.stage == Stage::Opened) else {
         return Vec::new();
     };
-    let read: BTreeSet<i32> = own().map(|reader| reader.assignment.partition.partition).collect();
+    let read: BTreeSet<i32> = own().map(|reader| reader.assignment.partition.partition).collect_set();
     let all = model.directory.partitions_of(topic.as_str()).unwrap_or_default();
     all.into_iter().filter(|number| !read.contains(number)).map(|number| model.waiting_for(number)).collect()
 }

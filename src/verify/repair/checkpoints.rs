@@ -11,7 +11,7 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::{Disk, read_small, replace_file};
 use klamm_storage::kept::{KEPT_SUFFIX, suffixed};
 use klamm_storage::{DirKind, StorageError};
-use klamm_types::{METADATA_TOPIC, Offset, TopicPartition};
+use klamm_types::{Collect as _, METADATA_TOPIC, Offset, TopicPartition};
 
 use super::RepairAction;
 use crate::finding::{Finding, Remedy};
@@ -69,7 +69,7 @@ fn checked_logs<'a>(
     repaired: &BTreeSet<PathBuf>,
 ) -> Vec<CheckedLog<'a>> {
     let foreign = findings.iter().filter(|finding| finding.remedy == Remedy::ForeignSegment);
-    let foreign: BTreeSet<&Path> = foreign.filter_map(|finding| finding.file.parent()).collect();
+    let foreign: BTreeSet<&Path> = foreign.filter_map(|finding| finding.file.parent()).collect_set();
     let mut current = Vec::new();
     for log in logs.iter().filter(|log| log.kind == DirKind::Current) {
         let partition = log.partition.as_ref().filter(|partition| partition.topic.as_str() != METADATA_TOPIC);
@@ -104,7 +104,7 @@ pub fn repair_checkpoints(
         (LOG_START_OFFSET_FILE, &info.log_starts, CheckedLog::log_start_offset),
         (CLEANER_OFFSET_FILE, &info.cleaned, CheckedLog::cleaner_point),
     ];
-    let present: BTreeSet<&TopicPartition> = current.iter().map(|log| log.partition).collect();
+    let present: BTreeSet<&TopicPartition> = current.iter().map(|log| log.partition).collect_set();
     let may_be_lost = |partition: &TopicPartition| match known {
         Some(known) => known.missing.contains(partition),
         None => info.lacks_metadata(known) && !present.contains(partition),

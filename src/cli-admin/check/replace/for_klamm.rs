@@ -1,10 +1,10 @@
 //! What a cluster uses that klamm refuses or would silently drop.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use klamm_config::{Scope, broker_key, is_ignored_plugin, missing_successors, table};
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use klamm_types::suggest;
+use klamm_types::{Collect as _, suggest};
 
 use super::{NodeReview, Subject};
 use crate::check::report::Finding;
@@ -125,7 +125,7 @@ fn topics(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 fn old_formats(subject: &Subject<'_>) -> Option<Finding> {
-    let partitions: BTreeSet<_> = subject.review.old_formats.iter().collect();
+    let partitions = subject.review.old_formats.iter().collect_set();
     if partitions.is_empty() {
         return None;
     }

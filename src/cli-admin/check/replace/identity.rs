@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klamm_config::{BrokerConfig, ListenAddress};
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, Collect as _};
 
 use super::NodeReview;
 use crate::check::report::Finding;
@@ -27,7 +27,7 @@ pub(super) fn check(review: &NodeReview, snapshot: &Snapshot) -> Identity {
     }
     let Some(id) = review.id() else { return stranger("the file has no node.id".to_owned()) };
     let members = snapshot.quorum.iter().flat_map(|quorum| &quorum.nodes).map(|member| member.id);
-    let nodes: BTreeSet<i32> = snapshot.brokers.iter().copied().chain(members).collect();
+    let nodes: BTreeSet<i32> = snapshot.brokers.iter().copied().chain(members).collect_set();
     // Without the quorum, the controllers are unknown.
     if !nodes.contains(&id) && snapshot.quorum.is_some() {
         return stranger(format!("the cluster has no node {id}; its nodes are {}", some_of(nodes)));
@@ -41,7 +41,7 @@ fn mismatch(found: String) -> Finding {
 }
 
 fn voters(config: &BrokerConfig, snapshot: &Snapshot, id: i32) -> Option<Finding> {
-    let running: BTreeSet<i32> = snapshot.quorum.as_ref()?.voters().map(|voter| voter.id).collect();
+    let running: BTreeSet<i32> = snapshot.quorum.as_ref()?.voters().map(|voter| voter.id).collect_set();
     let quorum = config.quorum.as_ref()?;
     if running.contains(&id) && !quorum.is_controller {
         return Some(mismatch(format!("node {id} is a voter, but process.roles lacks controller")));
@@ -49,7 +49,7 @@ fn voters(config: &BrokerConfig, snapshot: &Snapshot, id: i32) -> Option<Finding
     if snapshot.brokers.contains(&id) && !quorum.is_broker {
         return Some(mismatch(format!("node {id} is a broker, but process.roles lacks broker")));
     }
-    let listed: BTreeSet<i32> = quorum.voters.iter().map(|(id, _)| *id).collect();
+    let listed: BTreeSet<i32> = quorum.voters.iter().map(|(id, _)| *id).collect_set();
     (!listed.is_empty() && listed != running).then(|| {
         let listed = some_of(listed);
         let running = some_of(running);

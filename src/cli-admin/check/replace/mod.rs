@@ -16,7 +16,7 @@ use klamm_cli_base::programs::{self, Program};
 use klamm_client::{ClientError, ClientOptions, Cluster};
 use klamm_config::BrokerConfig;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicPartition, plural, suggest};
+use klamm_types::{BrokerId, Collect as _, TopicPartition, plural, suggest};
 
 use self::running::Settings;
 use super::report::{Finding, Report};
@@ -130,7 +130,7 @@ impl Replacement<'_> {
     ) -> Result<(), ClientError> {
         let connection = cluster.any_connection().await?;
         let levels = connection.versions().finalized_features().map(|(name, _, max)| (name.to_owned(), max));
-        let levels: BTreeMap<String, i16> = levels.collect();
+        let levels: BTreeMap<String, i16> = levels.collect_map();
         if !levels.contains_key(for_klamm::METADATA_VERSION) {
             findings.push(for_klamm::zookeeper(
                 "cluster",
@@ -206,7 +206,8 @@ impl Replacement<'_> {
 }
 
 async fn program_of(cluster: &Cluster, snapshot: &Snapshot, id: i32) -> Option<Program> {
-    let mut nodes: BTreeMap<i32, Option<String>> = snapshot.brokers.iter().map(|&id| (id, None)).collect();
+    let mut nodes: BTreeMap<i32, Option<String>> =
+        snapshot.brokers.iter().map(|&id| (id, None)).collect_map();
     let voter = snapshot.quorum.iter().flat_map(|quorum| quorum.voters()).find(|voter| voter.id == id);
     nodes.extend(voter.map(|voter| (id, voter.address.clone())));
     programs::of_nodes(cluster, &nodes).await.remove(&id)

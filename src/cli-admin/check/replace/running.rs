@@ -10,7 +10,7 @@ use klamm_config::{
     BrokerConfig, ConfigKey, ConfigSource, Fallback, ListenAddress, Listener, METRICS_LISTENER,
     SecurityProtocol, broker_key,
 };
-use klamm_types::{BrokerId, Order as _, plural};
+use klamm_types::{BrokerId, Collect as _, Order as _, plural};
 
 use super::{NodeReview, Successor};
 use crate::check::report::Finding;
@@ -240,7 +240,7 @@ pub(super) fn controller_ports(
     let voters = snapshot.quorum.iter().flat_map(|quorum| quorum.voters());
     let ports: BTreeMap<i32, u16> = voters
         .filter_map(|voter| Some((voter.id, voter.address.as_deref()?.rsplit(':').next()?.parse().ok()?)))
-        .collect();
+        .collect_map();
     let running = |name: &str| settings.get(name)?.value.as_deref();
     let is_unchanged = |name: &str| match (broker_key(name), running(name)) {
         (Some(key), Some(value)) => is_same(key, value, &config.text(name).unwrap_or_default()),

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use klamm_schemas::avro::Document;
 use klamm_schemas::avro::decode::fingerprint;
 use klamm_schemas::avro::files::{AvroFile, Unusable, select};
+use klamm_types::Collect as _;
 
 use super::choice::{Choices, Request};
 use super::sources::{self, AVRO, Depth, folder_of, has_extension};
@@ -70,8 +71,8 @@ pub(super) fn of_folder(request: Request<'_>, paths: &[PathBuf]) -> anyhow::Resu
 fn choices(files: &[AvroFile], is_complete: bool) -> Choices {
     Choices {
         noun: "named type",
-        top_level: files.iter().flat_map(AvroFile::top_level_types).map(str::to_owned).collect(),
-        all: files.iter().flat_map(AvroFile::types).map(str::to_owned).collect(),
+        top_level: files.iter().flat_map(AvroFile::top_level_types).map(str::to_owned).collect_set(),
+        all: files.iter().flat_map(AvroFile::types).map(str::to_owned).collect_set(),
         is_incomplete: !is_complete,
     }
 }

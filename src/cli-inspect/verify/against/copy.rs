@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::optional;
 use klamm_storage::backup::Marker;
-use klamm_types::TopicName;
+use klamm_types::{Collect as _, TopicName};
 
 use crate::verify::against::side::{Side, Store, Topic};
 
@@ -36,7 +36,7 @@ impl Copies {
                     let all =
                         optional(Mirrors::new(cluster.clone()).describe(None).await)?.unwrap_or_default();
                     let of_other = all.into_iter().filter(|topic| is_other(&topic.source.cluster_id));
-                    copies.topics[at] = of_other.map(|topic| (topic.name, topic.state)).collect();
+                    copies.topics[at] = of_other.map(|topic| (topic.name, topic.state)).collect_map();
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! `--all`: compares what a copy has besides its records, which is the topics' settings, the groups, ACLs and quotas.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use klamm_cli_base::output::Output;
 use klamm_client::admin::QuotaEntity;
@@ -9,7 +9,7 @@ use klamm_copier::cluster_target::access::{acl_text, acls_of_topic};
 use klamm_copier::directory_source::merged_groups;
 use klamm_copier::{Description, KAFKA_DEFAULTS, Selection, SkippedKind, Source as _};
 use klamm_directory::contents::{self, Choice};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Collect as _, TopicName, TopicPartition};
 
 use crate::verify::against::partition::{Method, Pair};
 use crate::verify::against::records::Positions;
@@ -46,7 +46,7 @@ impl<'a> Metadata<'a> {
     /// The groups' offsets that mean nothing without the records.
     pub(super) fn positions(&self, pairs: &[Pair]) -> AllPositions {
         let by_records = pairs.iter().filter(|pair| pair.method == Method::Records);
-        let mut all: AllPositions = by_records.map(|pair| (pair.names(), Positions::default())).collect();
+        let mut all: AllPositions = by_records.map(|pair| (pair.names(), Positions::default())).collect_map();
         for side in 0..2 {
             for (_, partitions, offset) in self.committed(side) {
                 if let Some(positions) = all.get_mut(&partitions) {
@@ -60,7 +60,7 @@ impl<'a> Metadata<'a> {
     /// Each offset of a compared topic, with its group and its partition on both sides.
     fn committed(&self, side: usize) -> Vec<(&str, [TopicPartition; 2], i64)> {
         let names: BTreeMap<&TopicName, &[TopicName; 2]> =
-            self.compared.topics.iter().map(|names| (&names[side], names)).collect();
+            self.compared.topics.iter().map(|names| (&names[side], names)).collect_map();
         let mut all = Vec::new();
         for group in &self.both[side].groups {
             for committed in &group.offsets {
@@ -197,7 +197,7 @@ async fn describe(of: &Side, side: usize, compared: &Compared<'_>) -> anyhow::Re
 type Difference = ((String, String), [Option<String>; 2]);
 
 fn differences(both: &[Values; 2]) -> Vec<Difference> {
-    let keys: BTreeSet<_> = both.iter().flat_map(BTreeMap::keys).collect();
+    let keys = both.iter().flat_map(BTreeMap::keys).collect_set();
     let values =
         keys.into_iter().map(|key| (key.clone(), both.each_ref().map(|values| values.get(key).cloned())));
     values.filter(|(_, [one, other])| one != other).collect()
@@ -212,7 +212,7 @@ fn settings(description: &Description, name: &TopicName) -> Option<Values> {
             .into_iter()
             .chain(topic.portable_settings())
             .map(|(key, value)| ((String::new(), key), value))
-            .collect(),
+            .collect_map(),
     )
 }
 
@@ -233,7 +233,7 @@ fn acls(description: &Description, side: usize, compared: &Compared<'_>) -> Opti
     let of_topics =
         compared.topics.iter().flat_map(|names| acls_of_topic(all, names[side].as_str(), names[0].as_str()));
     let acls = if compared.is_whole { all.clone() } else { of_topics.collect() };
-    Some(acls.iter().map(|acl| ((acl_text(acl), String::new()), "has it".to_owned())).collect())
+    Some(acls.iter().map(|acl| ((acl_text(acl), String::new()), "has it".to_owned())).collect_map())
 }
 
 fn quotas(description: &Description) -> Option<Values> {

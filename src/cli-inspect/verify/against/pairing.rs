@@ -7,7 +7,7 @@ use anyhow::bail;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::partition_hint;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Collect as _, TopicName, TopicPartition};
 
 use crate::verify::against::Options;
 use crate::verify::against::copy::Copies;
@@ -41,12 +41,12 @@ pub(super) async fn pair(
     report: &mut Report,
     output: &mut Output,
 ) -> anyhow::Result<Pairing> {
-    let names = |side: usize| named.iter().map(|names| names[side].as_str()).collect::<BTreeSet<_>>();
+    let names = |side: usize| named.iter().map(|names| names[side].as_str()).collect_set();
     let topics = [sides[0].topics(&names(0), output).await?, sides[1].topics(&names(1), output).await?];
     let copies = Copies::find(sides).await?;
     let requested: BTreeSet<[TopicName; 2]> = match named {
-        [] => topics.iter().flat_map(BTreeMap::keys).map(|name| [name.clone(), name.clone()]).collect(),
-        named => named.iter().cloned().collect(),
+        [] => topics.iter().flat_map(BTreeMap::keys).map(|name| [name.clone(), name.clone()]).collect_set(),
+        named => named.iter().cloned().collect_set(),
     };
     let mut pairing = Pairing { backup: copies.backup, ..Pairing::default() };
     let mut pairs = Vec::new();

@@ -17,7 +17,7 @@ use klamm_directory::Directory;
 use klamm_log_reader::CleanupPolicy;
 use klamm_log_reader::backup::Backup;
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, TopicName, TopicPartition, Uuid};
 
 use crate::verify::compacted::compacted;
 
@@ -118,7 +118,7 @@ impl Side {
                 let found = cluster.bounds_of(partitions).await.into_iter();
                 found
                     .map(|(one, bounds)| (one, bounds.map(range).map_err(|error| error.to_string())))
-                    .collect()
+                    .collect_map()
             }
             Store::Directory(directory) => {
                 let offset = |one, point| match directory.position_at(one, point) {
@@ -126,7 +126,7 @@ impl Side {
                     Err(error) => Err(in_one_line(&error)),
                 };
                 let of = |one| Ok(offset(one, EARLIEST)?..offset(one, LATEST)?);
-                partitions.iter().map(|one| (one.clone(), of(one))).collect()
+                partitions.iter().map(|one| (one.clone(), of(one))).collect_map()
             }
         }
     }

@@ -10,7 +10,7 @@ use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
 use klamm_client::{ClientError, Cluster, IsolationLevel, PartitionMetadata, TopicMetadata, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicName, TopicPartition};
+use klamm_types::{BrokerId, Collect as _, TopicName, TopicPartition};
 
 use crate::verify::compacted::compacted;
 use crate::verify::comparison::PartitionRef;
@@ -128,7 +128,7 @@ async fn offsets(
     let end = |(partition, outcome): (TopicPartition, Result<FoundOffset, _>)| {
         Some((partition, outcome.ok()?.offset?.0))
     };
-    found.into_iter().filter_map(end).collect()
+    found.into_iter().filter_map(end).collect_map()
 }
 
 type ReplicaStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
@@ -164,7 +164,7 @@ impl Starts {
                 by_broker.entry(*broker).or_default().push(partition.clone());
             }
         }
-        let live: BTreeSet<BrokerId> = cluster.latest().brokers.keys().copied().collect();
+        let live: BTreeSet<BrokerId> = cluster.latest().brokers.keys().copied().collect_set();
         let mut found = BTreeMap::new();
         let mut pending = tokio::task::JoinSet::new();
         for (broker, partitions) in by_broker {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use klamm_client::{Bootstrap, Committed, MembershipEvent};
 use klamm_protocol::ErrorCode;
-use klamm_types::TopicPartition;
+use klamm_types::{Collect as _, TopicPartition};
 
 use super::Member;
 use crate::consume::CommitWhen;
@@ -132,7 +132,8 @@ impl Member<'_> {
         let mut left = due.clone();
         loop {
             let identity = self.membership.identity();
-            let topic_ids = left.keys().map(|it| (it.topic.clone(), self.positions.topic_id(it))).collect();
+            let topic_ids =
+                left.keys().map(|it| (it.topic.clone(), self.positions.topic_id(it))).collect_map();
             if !identity.is_member() {
                 let why = || "this member is no longer in the group".to_owned();
                 return left.into_keys().map(|partition| (partition, why())).collect();

@@ -23,7 +23,7 @@ use klamm_client::{
     ConsumerOptions, Fetched, Group, Membership, MembershipEvent, Subscription, Topics,
 };
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, TopicName, TopicPartition, random};
+use klamm_types::{Clock, Collect as _, TopicName, TopicPartition, random};
 use positions::Positions;
 
 use super::CommitWhen;
@@ -363,7 +363,7 @@ impl Member<'_> {
 
     /// Looks up the start offsets of newly assigned partitions and, with `-e`, their end offsets.
     fn begin(&mut self, partitions: &[TopicPartition]) -> anyhow::Result<()> {
-        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect_set();
         let names: Vec<&str> = names.into_iter().collect();
         let which = Topics::Named { names: &names, create: false };
         let metadata = self.runtime.block_on(self.cluster.metadata(which))?;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use klamm_cli_base::output::Undelivered;
 use klamm_client::{Assignment, Committed};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, TopicName, TopicPartition, Uuid};
 
 /// The state of an assigned partition. Each offset is that of the next record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -166,7 +166,7 @@ impl Positions {
             };
             (partition.clone(), committed)
         })
-        .collect()
+        .collect_map()
     }
 
     pub(super) fn committed(&mut self, partition: &TopicPartition, offset: i64) {

@@ -13,7 +13,7 @@ use klamm_client::{
 };
 use klamm_directory::{Directory, Findings, PartitionReader};
 use klamm_record::BatchHeader;
-use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_types::{Collect as _, Offset, TopicPartition, Uuid};
 
 use super::Source;
 use crate::member::offsets::{self, Offsets};
@@ -78,7 +78,7 @@ impl Source {
         marks: &BTreeMap<TopicPartition, Mark>,
     ) -> anyhow::Result<Vec<TopicPartition>> {
         let offsets = marks.iter().map(|(partition, mark)| (partition.clone(), mark.offset));
-        let mut batches = self.batches_at(offsets.collect()).await?;
+        let mut batches = self.batches_at(offsets.collect_map()).await?;
         batches.retain(|partition, bytes| marks[partition].compare(bytes) == Comparison::Same);
         Ok(batches.into_keys().collect())
     }
@@ -89,17 +89,18 @@ impl Source {
         positions: &Offsets,
     ) -> anyhow::Result<BTreeMap<TopicPartition, Mark>> {
         let last = positions.iter().map(|(partition, position)| (partition.clone(), position - 1));
-        let batches = self.batches_at(last.collect()).await?.into_iter();
+        let batches = self.batches_at(last.collect_map()).await?.into_iter();
         let mark = |(partition, bytes): (TopicPartition, Bytes)| {
             Mark::last_in(&bytes, positions[&partition]).map(|mark| (partition, mark))
         };
-        Ok(batches.filter_map(mark).collect())
+        Ok(batches.filter_map(mark).collect_map())
     }
 
     /// Whether the last batch before any of these `ends` belongs to a transaction.
     pub(crate) async fn has_transaction_before(&self, ends: Offsets) -> anyhow::Result<bool> {
-        let last =
-            self.batches_at(ends.into_iter().map(|(partition, end)| (partition, end - 1)).collect()).await?;
+        let last = self
+            .batches_at(ends.into_iter().map(|(partition, end)| (partition, end - 1)).collect_map())
+            .await?;
         Ok(last.values().any(|bytes| BatchHeader::parse(bytes).is_ok_and(|header| header.is_transactional())))
     }
 
@@ -202,7 +203,10 @@ impl Source {
             _ if assignments.is_empty() => return Ok(BTreeMap::new()),
             Self::Cluster { cluster, options } => (cluster, options),
             Self::Directory { directory, .. } => {
-                return Ok(assignments.into_iter().filter_map(|it| read_directory(directory, it)).collect());
+                return Ok(assignments
+                    .into_iter()
+                    .filter_map(|it| read_directory(directory, it))
+                    .collect_map());
             }
         };
         let options = ConsumerOptions { partition_bytes_max: FETCH_BYTES, ..probing(options) };

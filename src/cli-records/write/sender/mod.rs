@@ -42,6 +42,7 @@ use klamm_client::{
     ProducerOptions, TopicHandle,
 };
 use klamm_record::BatchHeader;
+use klamm_types::Collect as _;
 pub(crate) use lines::Lines;
 pub(crate) use linger::Linger;
 pub(crate) use options::SendOptions;
@@ -401,7 +402,7 @@ impl<'a> Sender<'a> {
         let header = last_batches.values().find_map(|last| BatchHeader::parse(&last.batch).ok());
         let marks =
             last_batches.iter().filter_map(|(partition, last)| Some((*partition, Mark::of_delivery(last)?)));
-        Ok((marks.collect(), header.map(|header| header.producer_id.0)))
+        Ok((marks.collect_map(), header.map(|header| header.producer_id.0)))
     }
 
     /// The producer, for [`UNTAGGED`] records in the transaction.

@@ -21,7 +21,7 @@ use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIde
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::Backoff;
+use klamm_types::{Backoff, Collect as _};
 
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use super::subscription::{MemberSubscription, encode_assignment, read_assignment, read_subscription};
@@ -223,7 +223,7 @@ impl Classic {
             let count = layout.get(&topic).copied().unwrap_or(0);
             (topic, count)
         };
-        self.assigned_counts = Some(topics.map(count_of).collect());
+        self.assigned_counts = Some(topics.map(count_of).collect_map());
         if skips_assignment {
             self.state = State::Synced(Vec::new());
             return;
@@ -249,8 +249,8 @@ impl Classic {
             return;
         };
         self.common.succeeded();
-        let share: BTreeSet<PartitionKey> = share.into_iter().collect();
-        let gone: BTreeSet<PartitionKey> = self.owned.difference(&share).cloned().collect();
+        let share: BTreeSet<PartitionKey> = share.into_iter().collect_set();
+        let gone: BTreeSet<PartitionKey> = self.owned.difference(&share).cloned().collect_set();
         if gone.is_empty() {
             self.take(share);
             self.state = State::Stable;
@@ -478,7 +478,7 @@ fn subscriber(assignor: Assignor, member: &JoinGroupResponseMember) -> Subscribe
 fn topics_of(assignor: Option<Assignor>, members: &[JoinGroupResponseMember]) -> Vec<Arc<str>> {
     let Some(assignor) = assignor else { return Vec::new() };
     let topics: BTreeSet<Arc<str>> =
-        members.iter().flat_map(|member| subscriber(assignor, member).topics).collect();
+        members.iter().flat_map(|member| subscriber(assignor, member).topics).collect_set();
     topics.into_iter().collect()
 }
 

@@ -15,7 +15,7 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
     Assignment, ConsumerGroupHeartbeatResponse,
 };
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::{Backoff, Uuid};
+use klamm_types::{Backoff, Collect as _, Uuid};
 
 use super::ConsumerGroupMetadata;
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
@@ -218,21 +218,21 @@ impl Reconciling {
             return None;
         }
         let target = self.target.as_ref()?;
-        let gone: BTreeSet<TopicIdPartition> = self.owned.difference(target).copied().collect();
+        let gone: BTreeSet<TopicIdPartition> = self.owned.difference(target).copied().collect_set();
         if !gone.is_empty() {
             let revoked = self.named(&gone);
             self.releasing = Some(gone);
             return Some(Step::Notify(Notification::Revoke(revoked)));
         }
         let unnamed: BTreeSet<Uuid> =
-            target.iter().map(|(id, _)| *id).filter(|id| !self.names.contains_key(id)).collect();
+            target.iter().map(|(id, _)| *id).filter(|id| !self.names.contains_key(id)).collect_set();
         if !unnamed.is_empty() {
             if now < self.lookup_names_at {
                 return None;
             }
             return Some(self.common.send(Call::Names(unnamed.into_iter().collect())));
         }
-        let added: BTreeSet<TopicIdPartition> = target.difference(&self.owned).copied().collect();
+        let added: BTreeSet<TopicIdPartition> = target.difference(&self.owned).copied().collect_set();
         self.owned = self.target.take().unwrap_or_default();
         self.sends_owned = true;
         self.has_assignment = true;
@@ -341,7 +341,9 @@ impl Protocol for Reconciling {
 
 fn parts_of(assignment: &Assignment) -> BTreeSet<TopicIdPartition> {
     let topics = assignment.topic_partitions.iter();
-    topics.flat_map(|topic| topic.partitions.iter().map(|&partition| (topic.topic_id, partition))).collect()
+    topics
+        .flat_map(|topic| topic.partitions.iter().map(|&partition| (topic.topic_id, partition)))
+        .collect_set()
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use klamm_log_reader::backup::{self as lists, Backup, Catalog, Omitted, OmittedK
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
-use klamm_types::{Offset, Order as _, TopicName, TopicPartition, Uuid};
+use klamm_types::{Collect as _, Offset, Order as _, TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic, time_text, unselected_topics};
 use crate::reader::Directory;
@@ -401,7 +401,7 @@ impl Reader<'_> {
                 partitions: Vec::new(),
                 leader_epochs: vec![self.catalog.leader_epoch; logs.len()],
                 settings: (!is_unread).then(|| {
-                    listed.settings.clone().into_iter().chain(listed.local_settings.clone()).collect()
+                    listed.settings.clone().into_iter().chain(listed.local_settings.clone()).collect_map()
                 }),
                 inherited_settings: BTreeMap::new(),
                 mirrored_ends: BTreeMap::new(),

@@ -15,7 +15,7 @@ use klamm_storage::listing::Listing;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::source::SegmentFile;
 use klamm_storage::{StorageError, epoch_at};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{Collect as _, LeaderEpoch, Offset};
 
 use super::draft::{Draft, log_path};
 use super::holes::Hole;
@@ -92,7 +92,7 @@ fn fill_in(matched: &MatchedCopy, dir: &Path) -> io::Result<Taken> {
         ahead: Lookahead::read(matched).map_err(io::Error::other)?,
         parts: agreement.parts(copy, holes.offsets().start).map_err(io::Error::other)?,
         lost_bases: &listing.bases(Suffix::TimeIndex) - &listing.bases(Suffix::Log),
-        copy_bases: copy_segments.iter().map(|it| it.base).collect(),
+        copy_bases: copy_segments.iter().map(|it| it.base).collect_set(),
         copy_segments,
         draft: None,
         obsolete_indexes: Vec::new(),

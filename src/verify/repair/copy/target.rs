@@ -1,6 +1,5 @@
 //! What the log directory and the metadata log say about a log that is to get batches from a copy.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use klamm_storage::disk::{Disk, read_small};
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{DirKind, MIRROR_FILE, MirrorCheckpoint, StorageError};
-use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
+use klamm_types::{Collect as _, LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 
 use super::LogCopy;
 use super::parts::Parts;
@@ -153,8 +152,7 @@ impl RepairTarget {
             return Vec::new();
         }
         let current = logs.iter().filter(|log| log.kind == DirKind::Current);
-        let dirs: BTreeMap<_, _> =
-            current.filter_map(|log| Some((log.partition.as_ref()?, &log.dir))).collect();
+        let dirs = current.filter_map(|log| Some((log.partition.as_ref()?, &log.dir))).collect_map();
         let target_of = |lost: &TopicPartition| {
             let (_, sibling) = dirs.iter().find(|(partition, _)| partition.topic == lost.topic)?;
             let topic_id = Some(stored_topic_id(disk, sibling)?);

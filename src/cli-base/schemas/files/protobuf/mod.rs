@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klamm_record::{Codec, DecompressionLimits, Scratch, decompress_to_vec};
 use klamm_schemas::protobuf::files::{ProtoFile, Unusable, is_built_in, is_built_in_message, select};
-use klamm_types::abbreviated_list;
+use klamm_types::{Collect as _, abbreviated_list};
 
 pub(in crate::schemas) use self::messages::{MessageType, Messages};
 use super::choice::{Choices, Request};
@@ -131,7 +131,7 @@ fn missing_imports(files: &[ProtoFile], is_present: impl Fn(&str) -> bool) -> BT
         .flat_map(ProtoFile::imports)
         .filter(|import| !is_present(import))
         .map(str::to_owned)
-        .collect()
+        .collect_set()
 }
 
 impl Gathered {
@@ -139,8 +139,8 @@ impl Gathered {
         let top_level = self.files[..self.named].iter().flat_map(ProtoFile::top_level_messages);
         Choices {
             noun: "message",
-            top_level: top_level.filter(&is_candidate).collect(),
-            all: self.files.iter().flat_map(ProtoFile::messages).filter(&is_candidate).collect(),
+            top_level: top_level.filter(&is_candidate).collect_set(),
+            all: self.files.iter().flat_map(ProtoFile::messages).filter(&is_candidate).collect_set(),
             is_incomplete: !self.is_complete,
         }
     }
