@@ -200,7 +200,7 @@ fn parse_log<'a>(fields: &mut impl Iterator<Item = &'a str>) -> Option<(TopicPar
     Some((id, log))
 }
 
-fn field<'a, T: FromStr>(fields: &mut dyn Iterator<Item = &'a str>) -> Option<T> {
+fn field<T: FromStr>(fields: &mut dyn Iterator<Item = &str>) -> Option<T> {
     fields.next()?.parse().ok()
 }
 

@@ -371,7 +371,7 @@ impl Renderer {
                 let evaluated = program.each(&record.input(), |result| {
                     if let Some(view) = view {
                         view.changing(&self.changes, |view| {
-                            view.write_result(record, result, &self.highlighter, out)
+                            view.write_result(record, result, &self.highlighter, out);
                         });
                     } else if *is_for_terminal {
                         self.highlighter.write_value(result.bytes(), out);

@@ -76,7 +76,7 @@ impl Iteration {
         let Some((body, names)) = &self.body else {
             let mut taken = Some(());
             scan::elements(array, SMALL_DEPTH_MAX, |element| {
-                taken = taken.and_then(|()| each(Item::Text(element)))
+                taken = taken.and_then(|()| each(Item::Text(element)));
             })?;
             return taken;
         };

@@ -107,7 +107,6 @@ fn split_seconds(text: &[u8]) -> Option<(i64, &[u8])> {
 }
 
 #[cfg(test)]
-
 mod tests {
     use super::*;
 

@@ -164,7 +164,7 @@ impl Decoder<'_> {
             (Some(special), _) => special.print_as_string(start, &mut self.out),
             (None, Some(DecimalMessage::Standard)) => self.decimal(start)?,
             (None, Some(DecimalMessage::VariableScale)) if is_scaled(layout, &found, count) => {
-                self.decimal(start)?
+                self.decimal(start)?;
             }
             _ => {}
         }

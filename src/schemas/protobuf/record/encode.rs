@@ -120,7 +120,7 @@ impl Encoder<'_> {
                 Some(at) if value.is_null() && !self.takes_null(&layout.members[*at]) => {}
                 Some(at) => given.push((*at, key, value)),
                 None if key == UNKNOWN => {
-                    unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?
+                    unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?;
                 }
                 None => {
                     let why = format!("{} has no such field", self.symbols.full_name(id));

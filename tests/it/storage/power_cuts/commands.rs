@@ -111,7 +111,7 @@ fn commands_that_continue_after_each_other_survive_a_power_cut_at_every_call() {
             count.restarts += 1;
             let disk = moment.restart(survival);
             let Run { producer_id, found, .. } = runtime.block_on(run(&disk, &["t"], "later"));
-            let is_sampled = seeds(0) > 0 || count.restarts % 11 == 0;
+            let is_sampled = seeds(0) > 0 || count.restarts.is_multiple_of(11);
             if is_sampled && !runtime.block_on(are_bystanders_intact(&disk)) {
                 count.broken.push(format!("{moment:?}, {survival:?}: a closed log has changed"));
             }
