@@ -151,6 +151,7 @@ impl<'a> Parser<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
+    #[inline(never)]
     fn skip_space(&mut self) {
         loop {
             self.advance(scan::skip_space(self.rest()).len());

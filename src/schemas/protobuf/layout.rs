@@ -25,7 +25,7 @@ const OWN_KEYS: [&str; 3] = [UNKNOWN, TYPE, PACKED];
 pub(super) struct Layout {
     /// The fields by number, and then the extensions.
     pub(super) members: Vec<Member>,
-    pub(super) by_number: HashMap<i32, usize>,
+    by_number: HashMap<i32, usize>,
     /// By JSON name and by declared name.
     pub(super) by_name: HashMap<String, usize>,
     pub(super) oneofs: Vec<String>,
@@ -52,14 +52,19 @@ pub(super) enum Special {
 }
 
 impl Special {
-    fn of(symbols: &Symbols, id: Id) -> Option<Self> {
+    /// A time has exactly the members `seconds` and `nanos`.
+    fn of(symbols: &Symbols, id: Id, members: &[Member]) -> Option<Self> {
+        let is = |member: &Member, name: &str, kind| {
+            member.name == name && member.kind == kind && member.key.is_none() && !member.is_list()
+        };
+        let is_time = matches!(members, [first, second] if is(first, "seconds", Type::Int64) && is(second, "nanos", Type::Int32));
         Some(match symbols.well_known_name(id)? {
             "Any" => Self::Any,
-            "Duration" => Self::Duration,
+            "Duration" if is_time => Self::Duration,
             "FieldMask" => Self::FieldMask,
             "ListValue" => Self::List,
             "Struct" => Self::Struct,
-            "Timestamp" => Self::Timestamp,
+            "Timestamp" if is_time => Self::Timestamp,
             "Value" => Self::Value,
             "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value" | "Int64Value"
             | "StringValue" | "UInt32Value" | "UInt64Value" => Self::Wrapper,
@@ -181,7 +186,7 @@ impl Symbols {
                 .extend(extensions.filter(|member| is_legal(member.number) && numbers.insert(member.number)));
             members.order_by_key(|member| (member.is_extension, member.number));
             let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone()).collect();
-            let (special, decimal) = (Special::of(self, id), DecimalMessage::of(self, id));
+            let (special, decimal) = (Special::of(self, id, &members), DecimalMessage::of(self, id));
             let mut layout = Layout { members, oneofs, special, decimal, ..Layout::default() };
             let error =
                 layout.index().or_else(|| self[id].is_ambiguous.then(|| "is defined twice".to_owned()));
@@ -293,6 +298,17 @@ fn is_legal(number: i32) -> bool {
 }
 
 impl Layout {
+    /// The index of the member with this number.
+    #[inline]
+    pub(super) fn position(&self, number: i32) -> Option<usize> {
+        // Most messages number their fields from 1, without a gap.
+        let guess = (number as usize).wrapping_sub(1);
+        if self.error.is_none() && self.members.get(guess).is_some_and(|member| member.number == number) {
+            return Some(guess);
+        }
+        self.by_number.get(&number).copied()
+    }
+
     /// Fills the indexes, and returns what is wrong with the fields.
     fn index(&mut self) -> Option<String> {
         let mut uses: HashMap<String, usize> = HashMap::default();

@@ -3,7 +3,7 @@
 use prost::encoding::WireType;
 use smallvec::SmallVec;
 
-use super::fields::{Found, Occurrence, check_wire_type};
+use super::fields::{Found, Occurrence, check_wire_type, only_field};
 use super::map::{self, Entry, Order};
 use super::scalar::{is_non_finite, print_base64, print_scalar};
 use super::well_known;
@@ -144,31 +144,89 @@ impl Decoder<'_> {
     /// A message that occurs several times is the merger of its `parts`.
     fn message(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<(), ValueError> {
         let layout = self.symbols.layout(id);
-        if layout.special == Some(Special::Any) {
-            return self.any(layout, parts, depth);
+        match (layout.special, parts) {
+            (Some(Special::Any), _) => self.any(layout, parts, depth),
+            (Some(Special::Value | Special::Wrapper), [bytes])
+                if !self.is_lenient
+                    && let Some(only) = only_field(layout, bytes) =>
+            {
+                self.enter(layout, depth)?;
+                self.spend(size_of_val(&only) + MEMBER_BYTES)?;
+                self.bare_field(layout, &layout.members[only.0], &[only], parts, depth)
+            }
+            _ => self.merged(layout, parts, depth),
         }
+    }
+
+    /// Any message but an `Any`.
+    fn merged(&mut self, layout: &Layout, parts: &[&[u8]], depth: usize) -> Result<(), ValueError> {
         let mut found = Found::default();
         let count = self.read(layout, parts, depth, &mut found)?;
         let start = self.out.len();
-        let is_generic = matches!(layout.special, Some(Special::Struct | Special::List | Special::Value));
-        let is_bare = is_generic || layout.special == Some(Special::Wrapper);
-        if is_bare && count <= 1 && found.unknown.is_empty() {
-            return self.bare_field(layout, &found, parts, depth);
+        if found.unknown.is_empty() && self.special_form(layout, &found, count, parts, depth)? {
+            return Ok(());
         }
         self.out.push('{');
         self.members(layout, &found, depth)?;
         self.out.push('}');
         match (layout.special, layout.decimal) {
             // Its fields would be mistaken for a `Struct`.
-            _ if is_generic && !found.unknown.is_empty() => self.replace_with_bytes(start, parts),
-            (Some(special), _) => special.print_as_string(start, &mut self.out),
-            (None, Some(DecimalMessage::Standard)) => self.decimal(start)?,
-            (None, Some(DecimalMessage::VariableScale)) if is_scaled(layout, &found, count) => {
-                self.decimal(start)?;
+            (Some(Special::Struct | Special::List | Special::Value), _) if !found.unknown.is_empty() => {
+                self.replace_with_bytes(start, parts);
+            }
+            (Some(Special::FieldMask), _) if let Some(text) = well_known::mask_text(&self.out[start..]) => {
+                self.out.truncate(start);
+                append_string(&text, &mut self.out);
+            }
+            (_, Some(DecimalMessage::Standard)) => self.decimal(start)?,
+            (_, Some(DecimalMessage::VariableScale)) if is_scaled(layout, &found, count) => {
+                self.decimal(start)?
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Prints a well-known type with `count` fields without their names, if it has such a form, and returns whether it has.
+    fn special_form(
+        &mut self,
+        layout: &Layout,
+        found: &Found<'_>,
+        count: usize,
+        parts: &[&[u8]],
+        depth: usize,
+    ) -> Result<bool, ValueError> {
+        match layout.special {
+            Some(Special::Struct | Special::List | Special::Value | Special::Wrapper) if count <= 1 => {
+                match found.printed(layout).next() {
+                    Some((member, own)) => self.bare_field(layout, member, own, parts, depth)?,
+                    None => self.out.push_str("null"),
+                }
+                Ok(true)
+            }
+            Some(special @ (Special::Timestamp | Special::Duration)) if count == 2 => {
+                let Some((seconds, nanos)) = seconds_and_nanos(found) else { return Ok(false) };
+                let is_printed = special.print_time(seconds, nanos, &mut self.out);
+                if is_printed {
+                    for member in &layout.members {
+                        self.spend(member.json_name.len())
+                            .map_err(|error| error.in_key(&member.json_name))?;
+                    }
+                }
+                Ok(is_printed)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    #[inline]
+    fn enter(&mut self, layout: &Layout, depth: usize) -> Result<(), ValueError> {
+        if depth > DEPTH_MAX {
+            return Err(ValueError::too_deep());
+        } else if let Some(error) = &layout.error {
+            return Err(error.into());
+        }
+        self.spend(layout.members.len() + layout.oneofs.len())
     }
 
     /// Fills `found`, and returns the number of fields to print.
@@ -180,12 +238,7 @@ impl Decoder<'_> {
         depth: usize,
         found: &mut Found<'r>,
     ) -> Result<usize, ValueError> {
-        if depth > DEPTH_MAX {
-            return Err(ValueError::too_deep());
-        } else if let Some(error) = &layout.error {
-            return Err(error.into());
-        }
-        self.spend(layout.members.len() + layout.oneofs.len())?;
+        self.enter(layout, depth)?;
         found.read(layout, parts, self.is_lenient)?;
         let count = found.printed_count(layout);
         self.spend(size_of_val(&found.known[..]) + count * MEMBER_BYTES)?;
@@ -196,14 +249,11 @@ impl Decoder<'_> {
     fn bare_field(
         &mut self,
         layout: &Layout,
-        found: &Found<'_>,
+        member: &Member,
+        own: &[Occurrence<'_>],
         parts: &[&[u8]],
         depth: usize,
     ) -> Result<(), ValueError> {
-        let Some((member, own)) = found.printed(layout).next() else {
-            self.out.push_str("null");
-            return Ok(());
-        };
         let start = self.out.len();
         let order = if member.key == Some(Type::String) { Order::OfKeys } else { Order::OfRecord };
         self.field(member, own, order, depth)?;
@@ -432,6 +482,18 @@ impl Decoder<'_> {
         self.read(layout, parts, depth, &mut found)?;
         self.members(layout, &found, depth)
     }
+}
+
+/// The fields of a `Timestamp` or a `Duration`. `None` if one does not fit.
+fn seconds_and_nanos(found: &Found<'_>) -> Option<(i64, i32)> {
+    let mut bits = [0; 2];
+    for (at, raw) in &found.known {
+        if raw.wire_type != WireType::Varint {
+            return None;
+        }
+        bits[*at] = raw.bits;
+    }
+    Some((bits[0].cast_signed(), (bits[1] as u32).cast_signed()))
 }
 
 /// Whether a message with `count` known fields is printed with a scale and one other member.

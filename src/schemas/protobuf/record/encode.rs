@@ -87,17 +87,23 @@ impl Encoder<'_> {
         value: JsonRef<'_>,
         depth: usize,
     ) -> Result<(), ValueError> {
-        let at = layout.by_number.get(&number).ok_or_else(|| expected("an object", value))?;
-        self.field(&layout.members[*at], value, depth)
+        let at = layout.position(number).ok_or_else(|| expected("an object", value))?;
+        self.field(&layout.members[at], value, depth)
     }
 
     fn fields_of_string(&mut self, id: Id, fields: Fields, depth: usize) -> Result<(), ValueError> {
         match fields {
             Fields::Time { seconds, nanos } => {
-                let [mut first, mut second] = [itoa::Buffer::new(); 2];
-                let seconds = Token::Number(first.format(seconds).into());
-                let nanos = Token::Number(second.format(nanos).into());
-                self.members(id, [("seconds", seconds.value()), ("nanos", nanos.value())].into_iter(), depth)
+                let layout = self.symbols.layout(id);
+                if let Some(error) = &layout.error {
+                    return Err(error.into());
+                }
+                for (member, number) in layout.members.iter().zip([seconds, nanos.into()]) {
+                    if member.has_presence || number != 0 {
+                        self.out.integer(member.number, number);
+                    }
+                }
+                Ok(())
             }
             Fields::Paths(paths) => self.members(id, std::iter::once(("paths", paths.root())), depth),
         }
@@ -116,9 +122,13 @@ impl Encoder<'_> {
         let mut given = SmallVec::<[Given<'v>; 24]>::new();
         let mut unknown = Unknown::default();
         for (key, value) in members {
-            match layout.by_name.get(key) {
-                Some(at) if value.is_null() && !self.takes_null(&layout.members[*at]) => {}
-                Some(at) => given.push((*at, key, value)),
+            // Most objects have their members in the order of the fields.
+            let next = given.last().map_or(0, |(at, ..)| at + 1);
+            let is_next = layout.members.get(next).is_some_and(|member| member.json_name == key);
+            let position = if is_next { Some(next) } else { layout.by_name.get(key).copied() };
+            match position {
+                Some(at) if value.is_null() && !self.takes_null(&layout.members[at]) => {}
+                Some(at) => given.push((at, key, value)),
                 None if key == UNKNOWN => {
                     unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?;
                 }

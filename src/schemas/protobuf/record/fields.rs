@@ -40,11 +40,11 @@ impl<'a> Found<'a> {
             while !rest.is_empty() {
                 let before = rest;
                 let (number, raw) = read_field(&mut rest)?;
-                let is_known = |at: &&usize| {
-                    let member = &layout.members[**at];
-                    !member.is_undefined() && (!is_lenient || (!self.is_hidden(**at) && fits(member, &raw)))
+                let is_known = |at: &usize| {
+                    let member = &layout.members[*at];
+                    !member.is_undefined() && (!is_lenient || (!self.is_hidden(*at) && fits(member, &raw)))
                 };
-                let Some(&at) = layout.by_number.get(&number).filter(is_known) else {
+                let Some(at) = layout.position(number).filter(is_known) else {
                     self.unknown.extend_from_slice(&before[..before.len() - rest.len()]);
                     continue;
                 };
@@ -64,6 +64,7 @@ impl<'a> Found<'a> {
     }
 
     /// Setting a member of a oneof clears the others.
+    #[inline(never)]
     fn remove_replaced(&mut self, layout: &Layout) {
         // For each oneof, the member that was set last, and since which field.
         let mut chosen = SmallVec::<[_; 8]>::from_elem((usize::MAX, 0), layout.oneofs.len());
@@ -117,6 +118,18 @@ impl<'a> Found<'a> {
     }
 }
 
+/// The field of a message that consists of one known field and has no other to print. It needs no [`Found`].
+#[inline]
+pub(super) fn only_field<'a>(layout: &Layout, mut bytes: &'a [u8]) -> Option<Occurrence<'a>> {
+    if bytes.is_empty() {
+        return None;
+    }
+    let (number, raw) = read_field(&mut bytes).ok()?;
+    let at = layout.position(number)?;
+    let is_alone = bytes.is_empty() && layout.with_default.iter().all(|other| *other == at);
+    (is_alone && !layout.members[at].is_undefined()).then_some((at, raw))
+}
+
 /// A message may also have the encoding of a group: the text of a descriptor does not tell them apart.
 #[inline]
 pub(super) fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), ValueError> {
@@ -139,15 +152,16 @@ fn is_invalid_text(kind: Type, raw: &Raw<'_>) -> bool {
         && std::str::from_utf8(raw.bytes).is_err()
 }
 
+#[cold]
 fn with_invalid_text(layout: &Layout, parts: &[&[u8]]) -> Result<Vec<usize>, ValueError> {
     let mut members = Vec::new();
     for mut rest in parts.iter().copied() {
         while !rest.is_empty() {
             let (number, raw) = read_field(&mut rest)?;
-            let is_invalid = |at: &&usize| {
-                layout.members[**at].key.is_none() && is_invalid_text(layout.members[**at].kind, &raw)
+            let is_invalid = |at: &usize| {
+                layout.members[*at].key.is_none() && is_invalid_text(layout.members[*at].kind, &raw)
             };
-            members.extend(layout.by_number.get(&number).filter(is_invalid));
+            members.extend(layout.position(number).filter(is_invalid));
         }
     }
     members.sort_unstable();
@@ -156,6 +170,7 @@ fn with_invalid_text(layout: &Layout, parts: &[&[u8]]) -> Result<Vec<usize>, Val
 }
 
 /// Whether the wire type is the member's, and an entry of a map has only a key and a value that JSON can show.
+#[cold]
 fn fits(member: &Member, raw: &Raw<'_>) -> bool {
     let Some(key) = member.key else {
         let is_packed = member.is_packable() && raw.wire_type == WireType::LengthDelimited;

@@ -1,7 +1,5 @@
 //! The types that have a special form in Protobuf's JSON mapping, and decimals.
 
-use std::fmt::Write as _;
-
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use jiff::fmt::temporal::DateTimePrinter;
@@ -12,7 +10,7 @@ use super::ValueError;
 use super::scalar::{base64_bytes, expected};
 use crate::VALUE_DEPTH_MAX;
 use crate::avro::decode::without_exponent;
-use crate::exact::{Json, JsonRef, Tape, Token, append_string};
+use crate::exact::{Json, JsonRef, Tape, Token};
 use crate::protobuf::layout::Special;
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::camel_case;
@@ -32,31 +30,17 @@ pub(super) enum Fields {
 }
 
 impl Special {
-    /// `out` has the fields of a message as an object from `start` on. Replaces them with its string, if it has one that loses nothing.
-    pub(super) fn print_as_string(self, start: usize, out: &mut String) {
-        let object = &out[start..];
+    /// Appends the string of a `Timestamp` or a `Duration`. Returns `false` if the numbers are no valid one.
+    pub(super) fn print_time(self, seconds: i64, nanos: i32, out: &mut String) -> bool {
         match self {
-            Self::Timestamp => {
-                let Some(time) = seconds_and_nanos(object).and_then(civil_time) else { return };
-                out.truncate(start);
-                print_time(time, out);
-            }
-            Self::Duration => {
-                let Some(duration) = seconds_and_nanos(object).and_then(valid_duration) else { return };
-                out.truncate(start);
-                // Writing to a string cannot fail.
-                let _ = write!(out, "\"{duration}\"");
-            }
-            Self::FieldMask => {
-                let Some(text) = mask_text(object) else { return };
-                out.truncate(start);
-                append_string(&text, out);
-            }
-            _ => {}
+            Self::Timestamp if let Some(time) = civil_time(seconds, nanos) => print_timestamp(time, out),
+            Self::Duration if is_duration(seconds, nanos) => print_duration(seconds, nanos, out),
+            _ => return false,
         }
+        true
     }
 
-    /// The reverse of [`Self::print_as_string`].
+    /// What the string in `value` stands for.
     pub(super) fn fields(self, value: JsonRef<'_>) -> Result<Fields, ValueError> {
         let time = |(seconds, nanos)| Fields::Time { seconds, nanos };
         let text = value.as_str();
@@ -110,16 +94,8 @@ fn is_rounded_integer(text: &str) -> bool {
             .is_ok_and(|double| double.to_string() != text && format!("{double:.0}") != text)
 }
 
-/// `None` if the object has other members.
-fn seconds_and_nanos(object: &str) -> Option<(i64, i32)> {
-    let rest = object.strip_prefix("{\"seconds\":")?;
-    let (seconds, rest) = rest.split_at(rest.bytes().position(|byte| byte == b',')?);
-    let nanos = rest.strip_prefix(",\"nanos\":")?.strip_suffix('}')?;
-    Some((seconds.parse().ok()?, nanos.parse().ok()?))
-}
-
 /// In UTC.
-fn civil_time((seconds, nanos): (i64, i32)) -> Option<DateTime> {
+fn civil_time(seconds: i64, nanos: i32) -> Option<DateTime> {
     const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
     if !TIMESTAMP_SECONDS.contains(&seconds) || nanos.cast_unsigned() > NANOS_MAX {
         return None;
@@ -127,24 +103,40 @@ fn civil_time((seconds, nanos): (i64, i32)) -> Option<DateTime> {
     EPOCH.checked_add(SignedDuration::new(seconds, nanos)).ok()
 }
 
-fn print_time(time: DateTime, out: &mut String) {
-    let digits = match time.subsec_nanosecond() {
+fn is_duration(seconds: i64, nanos: i32) -> bool {
+    seconds.unsigned_abs() <= DURATION_SECONDS_MAX
+        && nanos.unsigned_abs() <= NANOS_MAX
+        && seconds.signum() * i64::from(nanos.signum()) >= 0
+}
+
+/// The number of digits after the point.
+fn precision(nanos: i32) -> u8 {
+    match nanos {
         0 => 0,
-        nanos if nanos % 1_000_000 == 0 => 3,
-        nanos if nanos % 1_000 == 0 => 6,
+        _ if nanos % 1_000_000 == 0 => 3,
+        _ if nanos % 1_000 == 0 => 6,
         _ => 9,
-    };
+    }
+}
+
+fn print_timestamp(time: DateTime, out: &mut String) {
+    let printer = DateTimePrinter::new().precision(Some(precision(time.subsec_nanosecond())));
     out.push('"');
     // Writing to a string cannot fail.
-    let _ = DateTimePrinter::new().precision(Some(digits)).print_datetime(&time, &mut *out);
+    let _ = printer.print_datetime(&time, &mut *out);
     out.push_str("Z\"");
 }
 
-fn valid_duration((seconds, nanos): (i64, i32)) -> Option<Duration> {
-    let is_valid = seconds.unsigned_abs() <= DURATION_SECONDS_MAX
-        && nanos.unsigned_abs() <= NANOS_MAX
-        && seconds.signum() * i64::from(nanos.signum()) >= 0;
-    is_valid.then_some(Duration { seconds, nanos })
+fn print_duration(seconds: i64, nanos: i32, out: &mut String) {
+    let mut digits = itoa::Buffer::new();
+    out.push_str(if seconds < 0 || nanos < 0 { "\"-" } else { "\"" });
+    out.push_str(digits.format(seconds.unsigned_abs()));
+    if nanos != 0 {
+        out.push('.');
+        // A one before the nine digits keeps their leading zeros.
+        out.push_str(&digits.format(NANOS_MAX + 1 + nanos.unsigned_abs())[1..=precision(nanos).into()]);
+    }
+    out.push_str("s\"");
 }
 
 /// The library's parsers would drop further digits.
@@ -174,7 +166,8 @@ fn snake_case(path: &str) -> String {
     path.chars().flat_map(letters).collect()
 }
 
-fn mask_text(object: &str) -> Option<String> {
+/// The string of a `FieldMask`, given its fields, if that loses nothing.
+pub(super) fn mask_text(object: &str) -> Option<String> {
     let tape = Tape::parse(object.as_bytes(), 2).ok()?;
     let (_, paths) = tape.root().members().next()?;
     if tape.root().count() != 1 || !paths.is_array() {

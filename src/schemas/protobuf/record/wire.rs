@@ -78,6 +78,7 @@ fn key(rest: &mut &[u8]) -> Result<(u32, WireType), ValueError> {
 }
 
 /// The fields of a group whose start has been read.
+#[cold]
 fn read_group<'a>(rest: &mut &'a [u8], number: u32) -> Result<&'a [u8], ValueError> {
     let body = *rest;
     let mut open = vec![number];
@@ -174,6 +175,7 @@ impl Writer {
     }
 
     /// Replaces the byte before `start` with the length of what follows it.
+    #[inline(never)]
     fn insert_length(&mut self, start: usize) {
         let end = self.0.len();
         self.varint((end - start) as u64);
