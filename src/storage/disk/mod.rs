@@ -31,6 +31,7 @@ mod region;
 mod rewrite;
 mod stats;
 mod sync_set;
+mod sync_threads;
 mod templates;
 mod whole_file;
 
@@ -230,9 +231,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn overlaps_syncs(&self) -> bool {
         false
     }
-    /// Calls `sync` with each index below `count`, in any order or at once, for a [`SyncSet`]. Each call makes at most one sync.
-    fn run_round(&self, count: usize, sync: &(dyn Fn(usize) + Sync)) {
-        for_each_overlapped(self, Vec::from_iter(0..count), sync);
+    /// Runs the `syncs` of one round of a [`SyncSet`], on whose order nothing may depend.
+    fn run_round(&self, syncs: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+        syncs()
     }
 }
 

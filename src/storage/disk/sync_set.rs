@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use klamm_workers::for_each_parallel;
 
+use super::sync_threads::sync_beside;
 use super::{Access, Disk, DiskFile, concurrent_syncs_max};
 
 const THREADS_MAX: usize = 64;
@@ -81,8 +82,8 @@ impl<'a> SyncSet<'a> {
         self.sync_while(&|| true).map(drop)
     }
 
-    /// Begins no further sync unless it `is_needed`, and returns whether the set is durable. Once it is not needed, it must stay so.
-    pub fn sync_while(self, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<bool> {
+    /// May stop early unless it `is_needed`, and returns whether the set is durable. Once it is not needed, it must stay so.
+    pub fn sync_while(self, is_needed: &dyn Fn() -> bool) -> io::Result<bool> {
         self.run_round(is_needed)?;
         if !is_needed() {
             return Ok(false);
@@ -99,26 +100,36 @@ impl<'a> SyncSet<'a> {
         Ok(true)
     }
 
-    fn run_round(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<()> {
-        let dirs = Vec::from_iter(&self.dirs);
-        let count = self.files.len() + dirs.len();
+    fn run_round(&self, is_needed: &dyn Fn() -> bool) -> io::Result<()> {
+        let count = self.files.len() + self.dirs.len();
         if count == 0 {
             return Ok(());
         }
-        let failure = OnceLock::new();
-        self.disk.run_round(count, &|index| {
-            if failure.get().is_some() || !is_needed() {
-                return;
-            }
-            let synced = match self.files.get(index) {
-                Some(file) => file.sync(),
-                None => self.disk.sync_dir(dirs[index - self.files.len()]),
-            };
-            if let Err(error) = synced {
-                drop(failure.set(error));
-            }
-        });
-        failure.into_inner().map_or(Ok(()), Err)
+        if count > 1 && self.disk.overlaps_syncs() {
+            self.disk.run_round(&|| self.sync_at_once())
+        } else {
+            self.disk.run_round(&|| self.sync_in_turn(is_needed))
+        }
+    }
+
+    fn sync_at_once(&self) -> io::Result<()> {
+        if self.dirs.is_empty()
+            && let Some((first, others)) = self.files.split_first()
+        {
+            return sync_beside(others, || first.sync());
+        }
+        let dirs = Vec::from_iter(&self.dirs);
+        sync_beside(&self.files, || try_for_each_overlapped(self.disk, dirs, |dir| self.disk.sync_dir(dir)))
+    }
+
+    fn sync_in_turn(&self, is_needed: &dyn Fn() -> bool) -> io::Result<()> {
+        for file in self.files.iter().take_while(|_| is_needed()) {
+            file.sync()?;
+        }
+        for dir in self.dirs.iter().take_while(|_| is_needed()) {
+            self.disk.sync_dir(dir)?;
+        }
+        Ok(())
     }
 }
 
@@ -144,26 +155,8 @@ pub fn try_for_each_overlapped<T: Send, E: Send + Sync>(
 }
 
 /// Runs independent work that waits for syncs, such as the flushes of several logs, at once if `disk` gains by that.
-pub fn for_each_overlapped<T: Send>(disk: &(impl Disk + ?Sized), items: Vec<T>, work: impl Fn(T) + Sync) {
+pub fn for_each_overlapped<T: Send>(disk: &dyn Disk, items: Vec<T>, work: impl Fn(T) + Sync) {
     let threads =
         if items.len() > 1 && disk.overlaps_syncs() { concurrent_syncs_max(THREADS_MAX) } else { 1 };
     for_each_parallel(items, threads, 1, work);
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Barrier;
-
-    use super::*;
-    use crate::disk::RealDisk;
-
-    #[test]
-    fn a_real_disk_has_all_syncs_of_a_round_in_progress_at_once() {
-        let (barrier, ended) = (Barrier::new(4), parking_lot::Mutex::new(BTreeSet::new()));
-        RealDisk::new().run_round(4, &|index| {
-            barrier.wait();
-            ended.lock().insert(index);
-        });
-        assert!(ended.into_inner().into_iter().eq(0..4));
-    }
 }

@@ -352,9 +352,9 @@ impl Disk for GuardedDisk {
         self.inner.overlaps_syncs()
     }
 
-    fn run_round(&self, count: usize, sync: &(dyn Fn(usize) + Sync)) {
+    fn run_round(&self, syncs: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
         // This thread waits also for the syncs that others make.
-        checked_sync(&self.health.directory.display(), || self.inner.run_round(count, sync));
+        checked_sync(&self.health.directory.display(), || self.inner.run_round(syncs))
     }
 }
 

@@ -64,13 +64,13 @@ impl FlushTicket {
 
     /// The first half of [`FlushTicket::sync`], for a log whose acknowledgements must not wait for the second. See
     /// [`SyncSet::sync_while`].
-    pub fn sync_segments(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<bool, StorageError> {
+    pub fn sync_segments(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         self.segment_set()
             .sync_while(is_needed)
             .map_err(StorageError::io("sync a file of", &self.location.dir))
     }
 
-    pub fn sync_rest(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<bool, StorageError> {
+    pub fn sync_rest(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         self.sync_with_rest(SyncSet::on(&*self.location.disk), is_needed)
     }
 
@@ -78,11 +78,7 @@ impl FlushTicket {
         SyncSet::on(&*self.location.disk).with_files(self.segments.iter().cloned())
     }
 
-    fn sync_with_rest(
-        &self,
-        set: SyncSet<'_>,
-        is_needed: &(dyn Fn() -> bool + Sync),
-    ) -> Result<bool, StorageError> {
+    fn sync_with_rest(&self, set: SyncSet<'_>, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         let dir = &self.location.dir;
         let mut set = set.with_files(self.files.iter().cloned());
         if self.names.needs_parent_sync {

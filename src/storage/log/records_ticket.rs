@@ -31,7 +31,7 @@ pub struct RecordsTicket {
 
 impl RecordsTicket {
     /// Blocks on the disk, for one round. An error takes the log directory offline. See [`SyncSet::sync_while`].
-    pub fn sync(&self, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<bool, StorageError> {
+    pub fn sync(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         let dir = &self.location.dir;
         let mut set = SyncSet::on(&*self.location.disk).with_files(self.files.iter().cloned());
         if self.names.needs_dir_sync {

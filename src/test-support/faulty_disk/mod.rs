@@ -488,10 +488,11 @@ impl Disk for FaultyDisk {
         self.state.lock().sync_dir(dir)
     }
 
-    fn run_round(&self, count: usize, sync: &(dyn Fn(usize) + Sync)) {
+    fn run_round(&self, syncs: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
         self.state.lock().begin_round();
-        (0..count).for_each(sync);
+        let outcome = syncs();
         self.state.lock().end_round();
+        outcome
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
