@@ -164,10 +164,16 @@ impl FastPath {
         members: &Members<'_>,
         variables: &dyn Variables,
     ) -> Option<Option<Vec<u8>>> {
+        let expression = self.expression.as_ref()?;
+        let context = &Context { members, variables };
+        let text_of = |result: Operand<'_>| Some(result.scalar().text()?.map(<[u8]>::to_vec));
+        if !expression.iterates() {
+            return text_of(expression.operand(context)?);
+        }
         let mut first = None;
-        self.expression.as_ref()?.each(&Context { members, variables }, &mut |item| {
+        expression.each(context, &mut |item| {
             if first.is_none() {
-                first = Some(item.operand()?.scalar().text()?.map(<[u8]>::to_vec));
+                first = Some(text_of(item.operand()?)?);
             }
             Some(())
         })?;
