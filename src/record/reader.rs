@@ -251,6 +251,20 @@ impl<'s> RecordReader<'s> {
         self.next_index += step_over(rest, count.min(self.count - self.next_index), 0);
     }
 
+    /// Like [`Self::skip_to`], for the leading records that have a value for which `test` holds.
+    #[inline]
+    pub fn skip_values(&mut self, test: impl Fn(&[u8]) -> bool) {
+        let Source::Plain(rest) = &mut self.source else { return };
+        self.next_index += step_over_values(rest, self.count - self.next_index, test);
+    }
+
+    /// The number of records that [`Self::skip_values`] would step over.
+    #[inline]
+    pub fn count_values(&self, test: impl Fn(&[u8]) -> bool) -> i32 {
+        let Source::Plain(mut rest) = self.source else { return 0 };
+        step_over_values(&mut rest, self.remaining(), test)
+    }
+
     /// Whether `test` holds for one of the records that [`Self::skip_to`] can step over. A malformed one ends the search.
     #[inline]
     pub fn has_skippable(&self, test: impl Fn(&RecordRef<'_>) -> bool) -> bool {
@@ -395,6 +409,31 @@ fn step_over(rest: &mut &[u8], count_max: i32, left_min: usize) -> i32 {
         *rest = after;
     }
     count_max.max(0)
+}
+
+/// Returns the number of records. A malformed one is left to the parser.
+#[inline]
+fn step_over_values(rest: &mut &[u8], count_max: i32, test: impl Fn(&[u8]) -> bool) -> i32 {
+    for count in 0..count_max {
+        let mut after = *rest;
+        if !matches!(take_only_value(&mut after), Ok(Some(value)) if test(value)) {
+            return count;
+        }
+        *rest = after;
+    }
+    count_max.max(0)
+}
+
+/// Takes a record, and returns its value.
+#[inline(always)]
+fn take_only_value<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordErrorKind> {
+    let length = take_length(rest)?;
+    let body = &mut take_bytes(rest, length)?;
+    let _attributes = take_bytes(body, 1)?;
+    let _timestamp_delta = take_varlong(body)?;
+    let _offset_delta = take_varint(body)?;
+    let _key = take_nullable(body)?;
+    take_nullable(body)
 }
 
 #[inline(always)]

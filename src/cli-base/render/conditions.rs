@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use klamm_client::Required;
 use klamm_query::{
     Diagnosis, Explanation, LineFormat, Misorder, Origin, Outcome, Query, QueryError, StringSearch, Tested,
     Verdict, is_variable,
@@ -134,6 +135,20 @@ impl Conditions {
             queries.add_condition(query);
         }
         queries
+    }
+
+    /// Lets a read skip values that [`Self::holds`] would rule out.
+    pub(super) fn required(&self) -> Option<Required> {
+        if self.search.is_empty() {
+            return None;
+        }
+        let Self { search, diagnoses, is_explained, .. } = self.clone();
+        Some(Required::ValueUnless(Box::new(move |value| {
+            // A value without the strings can only show that a field is missing, or has another type.
+            let has_no_lesson =
+                is_explained.load(Ordering::Relaxed) || diagnoses.iter().all(Diagnosis::has_seen_types);
+            has_no_lesson && search.rules_out(value, None)
+        })))
     }
 
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is

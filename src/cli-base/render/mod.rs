@@ -22,6 +22,7 @@ pub use binary_advice::BinaryAdvice;
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
 pub use counts::{Counter, Counts, Failures, Group, Measure, Periods, Problems};
 pub use groups::{CONTEXT_MARGIN, Role};
+use klamm_client::Required;
 use klamm_query::{LineFormat, Query, QueryError, StringSearch};
 pub use record::LogRecord;
 pub use rows::TableStyle;
@@ -263,6 +264,16 @@ impl Renderer {
             format.highlighter = highlighter.clone();
         }
         self.highlighter = highlighter;
+    }
+
+    /// What a record needs for a result of `--jq`. `None` if conditions would have to report on the others.
+    pub fn required_for_results(&self) -> Option<Required> {
+        let Layout::Program { search, .. } = &self.layout else { return None };
+        if search.is_empty() || !self.selection.conditions.is_empty() {
+            return None;
+        }
+        let search = search.clone();
+        Some(Required::ValueUnless(Box::new(move |value| search.rules_out(value, None))))
     }
 
     pub fn is_json(&self) -> bool {

@@ -52,6 +52,7 @@ impl Selection {
     pub fn required(&self) -> Option<Required> {
         required::bytes(self.patterns(|field| !matches!(field, Field::Topic)))
             .or_else(|| required::pattern(self.patterns(|field| matches!(field, Field::Value))))
+            .or_else(|| self.conditions.required())
     }
 
     /// What the value of every selected record contains.
@@ -314,6 +315,7 @@ mod tests {
             let found = selection.required().map(|found| match found {
                 Required::Bytes(finder) => String::from_utf8(finder.needle().to_vec()).unwrap(),
                 Required::Pattern(pattern) => pattern.to_string(),
+                Required::ValueUnless(_) => "a test".to_owned(),
             });
             assert_eq!(found.as_deref(), required, "{text}");
         }

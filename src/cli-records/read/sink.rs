@@ -118,6 +118,10 @@ impl Sink {
         self.count_max - self.printed
     }
 
+    pub(super) fn has_limit(&self) -> bool {
+        self.count_max < u64::MAX
+    }
+
     pub(crate) fn is_done(&self) -> bool {
         self.printed >= self.count_max && self.context.as_ref().is_none_or(|context| context.is_complete())
     }
@@ -280,7 +284,7 @@ impl Sink {
     pub(crate) fn end_position(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
         let mut remaining = self.remaining();
         let mut position = fetched.next_position();
-        if self.count_max == u64::MAX {
+        if !self.has_limit() {
             return Ok(position);
         }
         self.prepare_for(fetched);

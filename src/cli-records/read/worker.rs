@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use klamm_cli_base::render::{LogRecord, Renderer, Skipped, Totals};
-use klamm_cli_base::schemas::{Decoded, Side};
+use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_record::BatchError;
 use parking_lot::Mutex;
 
 use super::decoding::{Decoder, is_rejected_early, tests_decoded};
+use super::prefilter::switch_for;
 use super::rendered::{Lines, Text};
 use super::sink::Sink;
 
@@ -78,7 +79,7 @@ impl Worker {
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
         match purpose {
-            Purpose::Print => reading.prefilter = sink.prefilter(0),
+            Purpose::Print => reading.prefilter = sink.output_prefilter(),
             Purpose::Merge => {
                 renderer.leave_counts();
                 // The last record of a batch tells a merge how far its partition has come.
@@ -100,12 +101,7 @@ impl Worker {
     pub(super) fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
         let decoder = self.copies.decoder.as_ref();
         let without_schema = decoder.map_or(Some(Decoded::default()), |it| it.without_schema(&job.topic));
-        let prefilter = self.reading.prefilter.take().or(self.resting_prefilter.take());
-        if decoder.is_some_and(|it| Side::BOTH.into_iter().any(|side| it.has_file(&job.topic, side))) {
-            self.resting_prefilter = prefilter;
-        } else {
-            self.reading.prefilter = prefilter;
-        }
+        switch_for(&job.topic, decoder, &mut self.reading.prefilter, &mut self.resting_prefilter);
         let last = match self.purpose {
             Purpose::Print | Purpose::Merge => self.render(job, without_schema.as_ref(), chunks),
             Purpose::Select => self.select(job, without_schema.as_ref()),

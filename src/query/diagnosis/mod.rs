@@ -58,6 +58,7 @@ type Edit = (Range<usize>, String);
 /// Chooses the name that a misspelled one was meant to be.
 type Suggest<'a> = &'a dyn Fn(&str, &[&str]) -> Option<String>;
 
+#[inline]
 fn is_set(flag: &AtomicBool) -> bool {
     flag.load(Ordering::Relaxed)
 }
@@ -89,6 +90,12 @@ impl Diagnosis {
                 raise(&self.has_records);
             }
         });
+    }
+
+    /// Whether each field has had the type that the condition expects.
+    #[inline]
+    pub fn has_seen_types(&self) -> bool {
+        self.probes.iter().all(Probe::has_had_expected_type)
     }
 
     /// `None` if the condition shows no mistake.
@@ -154,6 +161,15 @@ impl Probe {
         }
     }
 
+    #[inline]
+    fn has_had_expected_type(&self) -> bool {
+        match &self.field.constant {
+            Some(constant) => self.has_had(constant.kind),
+            None => self.kinds.iter().any(is_set),
+        }
+    }
+
+    #[inline]
     fn has_had(&self, kind: Kind) -> bool {
         is_set(&self.kinds[kind as usize])
     }
@@ -162,9 +178,8 @@ impl Probe {
         if self.dotted.get().is_none() && self.joined.iter().any(|finder| finder.find(value).is_some()) {
             return true;
         }
-        let Some(constant) = &self.field.constant else { return !self.kinds.iter().any(is_set) };
         let may_be_requoted = || self.requoted.as_ref().is_some_and(|finder| finder.find(value).is_some());
-        !is_set(&self.was_requoted) && (!self.has_had(constant.kind) || may_be_requoted())
+        !is_set(&self.was_requoted) && (!self.has_had_expected_type() || may_be_requoted())
     }
 
     /// Looks for the keys from `index` on in `object`, which the members `names` lead to. `None` if it is no object.

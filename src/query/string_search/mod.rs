@@ -50,7 +50,7 @@ impl StringSearch {
 
     /// For a program that has results only for what it selects.
     pub fn of_program(program: &Query) -> Self {
-        if !is_read_as_it_is(program.lines.as_ref()) {
+        if !Self::applies_to(program.lines.as_ref()) {
             return Self::default();
         }
         Self::of(program.needed_strings.to_print.clone())
@@ -61,25 +61,30 @@ impl StringSearch {
         Self { choices: choices.iter().filter_map(|texts| Searcher::of(texts)).take(CHOICES_MAX).collect() }
     }
 
+    /// Whether it rules out nothing.
+    pub fn is_empty(&self) -> bool {
+        self.choices.is_empty()
+    }
+
+    /// Whether values of this format can be searched. Others have escapes of their own, and fields that are computed.
+    #[inline]
+    pub fn applies_to(lines: Option<&LineFormat>) -> bool {
+        matches!(lines, None | Some(LineFormat::Json))
+    }
+
     /// Whether `value` is certainly not selected. `lines` is the format of its topic.
     #[inline]
     pub fn rules_out(&self, value: &[u8], lines: Option<&LineFormat>) -> bool {
         !self.choices.is_empty()
-            && is_read_as_it_is(lines)
+            && Self::applies_to(lines)
             && looks_like_object(value)
             && self.choices.iter().any(|choice| !choice.may_be_in(value))
     }
 }
 
 fn needed_by_all(conditions: &[Query]) -> Vec<Choice> {
-    let plain = conditions.iter().filter(|condition| is_read_as_it_is(condition.lines.as_ref()));
+    let plain = conditions.iter().filter(|condition| StringSearch::applies_to(condition.lines.as_ref()));
     plain.flat_map(|condition| condition.needed_strings.to_hold.clone()).collect()
-}
-
-/// Other formats have escapes of their own, and fields that they compute.
-#[inline]
-fn is_read_as_it_is(lines: Option<&LineFormat>) -> bool {
-    matches!(lines, None | Some(LineFormat::Json))
 }
 
 #[inline]

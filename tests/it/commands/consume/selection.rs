@@ -57,6 +57,56 @@ fn a_needed_string_is_found_in_any_spelling_and_an_unreadable_record_with_it_is_
 }
 
 #[test]
+fn the_search_for_a_string_changes_no_output_and_no_advice() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    // Matches are dense at first, and then rare.
+    let line = |id: usize| match id {
+        _ if id % 1_100 == 0 => "text\n".to_owned(),
+        _ if (id < 300 && id % 7 > 0) || id % 401 < 2 => {
+            format!("{{\"id\":{id},\"n\":77,\"u\":\"\\u0061nna\"}}\n")
+        }
+        _ => format!("{{\"id\":{id},\"n\":5,\"u\":\"bob\"}}\n"),
+    };
+    target.produce(&["t"], (1..3_000).map(line).collect::<String>());
+    for (flags, query) in [
+        ("--where", r#".u == "anna""#),
+        ("--context 2 --where", r#".u == "anna""#),
+        ("--reverse --where", r#".u == "anna""#),
+        ("--where", r#".user == "carl""#),
+        ("--where", r#".n == "77""#),
+        ("--jq", r#"select(.u == "anna") | .id"#),
+        ("-c 900 --jq", r#"select(.u == "anna") | .id"#),
+        ("--tail 900 --jq", r#"select(.u == "anna") | .id"#),
+    ] {
+        // The comma hides the string from the search.
+        let [searched, plain] = [query.to_owned(), format!("empty, ({query})")].map(|query| {
+            target.run(&Vec::from_iter(
+                ["consume", "t", "-e"].into_iter().chain(flags.split(' ')).chain([&*query]),
+            ))
+        });
+        assert_eq!((searched.code, &searched.out), (plain.code, &plain.out), "{flags} {query}");
+        assert_eq!(searched.out.is_empty(), searched.err.contains("selected nothing"), "{searched:?}");
+        assert_eq!(
+            searched.err.matches("not JSON").count(),
+            plain.err.matches("not JSON").count(),
+            "{searched:?}"
+        );
+    }
+}
+
+#[test]
+fn a_string_is_not_sought_in_a_topic_of_lines() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "user=anna\n".to_owned() + &"{\"user\":1}\n".repeat(9_000));
+    std::fs::write(dir.path().join("formats.properties"), "topic.t.parse=^user=(?<user>.*)\n").unwrap();
+    let output = target.run(&["count", "t", "--where", r#".user == "anna""#]);
+    assert!(output.err.contains("9000 lines") || output.err.contains("9,000 lines"), "{output:?}");
+    assert_eq!(output.succeeded(), "1\n");
+}
+
+#[test]
 fn erase_lists_a_damaged_record_that_has_only_one_of_the_needed_strings() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
