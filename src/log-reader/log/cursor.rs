@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_record::BATCH_HEADER_SIZE;
 use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
@@ -204,7 +205,12 @@ impl LogCursor {
             let slot = self.segments.partition_point(|segment| segment.base <= self.next).saturating_sub(1);
             let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
             if let Some(file) = self.open(segment.base)? {
-                let position = self.log.position_at_or_before(&segment, &*file, self.next)?;
+                let mut header = [0; BATCH_HEADER_SIZE];
+                let position = self.log.jump_by_index(
+                    &segment,
+                    &mut Scanner::new(&*file, 0, segment.bytes, &mut header),
+                    self.next,
+                )?;
                 self.at = Some(SegmentPosition::new(segment.base, file, position, self.next));
                 return Ok(());
             }

@@ -366,9 +366,9 @@ impl LogReader {
         let mut end = SegmentEnd::of_empty(segment);
         let Some(file) = self.source.open(segment.base, Suffix::Log)? else { return Ok(end) };
         let read = |error| self.read_error(segment.base, error);
-        let position = self.position_at_or_before(&segment, &*file, Offset(i64::MAX))?;
         let mut window = [0; LOOKUP_WINDOW];
-        let mut scanner = Scanner::new(&*file, position, segment.bytes, &mut window);
+        let mut scanner = Scanner::new(&*file, 0, segment.bytes, &mut window);
+        self.jump_by_index(&segment, &mut scanner, Offset(i64::MAX))?;
         loop {
             match scanner.next() {
                 Ok(None) => return Ok(end),

@@ -2,8 +2,6 @@
 //! index causes a longer scan, but never hides a record.
 
 use bytes::Bytes;
-use klamm_record::BATCH_HEADER_SIZE;
-use klamm_storage::disk::ReadFile;
 use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
@@ -203,8 +201,10 @@ impl LogReader {
         offset: Offset,
     ) -> Result<Option<ScannedBatch>, StorageError> {
         let Some(file) = self.source.open(segment.base, Suffix::Log)? else { return Ok(None) };
-        let position = self.position_at_or_before(segment, &*file, offset)?;
-        match Scanner::new(&*file, position, segment.bytes, &mut [0; LOOKUP_WINDOW]).seek(offset) {
+        let mut window = [0; LOOKUP_WINDOW];
+        let mut scanner = Scanner::new(&*file, 0, segment.bytes, &mut window);
+        self.jump_by_index(segment, &mut scanner, offset)?;
+        match scanner.seek(offset) {
             Err(ScanError::Io(error)) => Err(self.read_error(segment.base, error)),
             found => Ok(found.ok().flatten()),
         }
@@ -223,11 +223,12 @@ impl LogReader {
         Ok(batch.and_then(|batch| batch.header).filter(|it| !is_filler(it)).map(|it| it.crc))
     }
 
-    /// The last indexed position in `file` of a complete batch that ends at or before `offset`, or 0.
-    pub(super) fn position_at_or_before(
+    /// Moves `scanner` to the last indexed position of a complete batch that ends at or before `offset`, or to 0. Returns that
+    /// position.
+    pub(super) fn jump_by_index(
         &self,
         segment: &SegmentFile,
-        file: &dyn ReadFile,
+        scanner: &mut Scanner<'_>,
         offset: Offset,
     ) -> Result<u64, StorageError> {
         let entry = |bytes: &[u8]| (segment.base + i64::from(u32_at(bytes, 0)), u64::from(u32_at(bytes, 4)));
@@ -239,13 +240,18 @@ impl LogReader {
                 position > 0 && position < limit && last_offset <= offset
             };
             let found = self.last_slot(segment, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
-            let Some((last_offset, position)) = found.map(|bytes| entry(&bytes)) else { return Ok(0) };
-            match Scanner::new(file, position, segment.bytes, &mut [0; BATCH_HEADER_SIZE]).next() {
+            let Some((last_offset, position)) = found.map(|bytes| entry(&bytes)) else {
+                scanner.jump(0);
+                return Ok(0);
+            };
+            scanner.jump(position);
+            match scanner.next() {
                 // Before Kafka 2.0, an entry has the first offset of its batch, which a compressed old message does not show.
                 Ok(Some(batch))
                     if (segment.base..=batch.header.map_or(offset, |_| last_offset))
                         .contains(&batch.base_offset) =>
                 {
+                    scanner.jump(position);
                     return Ok(position);
                 }
                 Err(ScanError::Io(error)) => return Err(self.read_error(segment.base, error)),

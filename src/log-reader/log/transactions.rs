@@ -174,8 +174,8 @@ impl LogReader {
     /// Adds a segment's batches up to `end` without reading their records. `None` at damage or a gap.
     fn add_headers(&self, segment: &SegmentFile, end: Offset, open: &mut OpenTransactions) -> Option<()> {
         let file = self.source.open(segment.base, Suffix::Log).ok()??;
-        let position = self.position_at_or_before(segment, &*file, open.next).ok()?;
-        let mut scanner = Scanner::reading(&*file, position, segment.bytes, LOOKUP_WINDOW);
+        let mut scanner = Scanner::reading(&*file, 0, segment.bytes, LOOKUP_WINDOW);
+        self.jump_by_index(segment, &mut scanner, open.next).ok()?;
         while open.next < end
             && let Some(batch) = scanner.next().ok()?
         {
