@@ -224,17 +224,31 @@ impl PartitionReader {
     fn check_end(&mut self) {
         self.stage = Stage::CaughtUp;
         let opened = self.drop_look();
+        if self.is_checked_by(&opened) {
+            self.check_log_end(&opened);
+        } else if !(opened.has_same_files() && self.has_later_records()) {
+            self.check_log_end(&self.log.clone());
+        }
+        self.notices.extend(std::mem::take(&mut self.skipped).summary());
+    }
+
+    fn check_log_end(&mut self, log: &LogReader) {
         let partition = self.partition();
-        let log = if self.is_checked_by(&opened) { opened } else { self.log.clone() };
         let is_at_log_end =
-            |end| self.directory.end_offset(&partition, &log).is_ok_and(|log_end| end >= log_end.0);
+            |end| self.directory.end_offset(&partition, log).is_ok_and(|log_end| end >= log_end.0);
         if self.assignment.end.is_none_or(is_at_log_end) {
             self.note(log.damage_at_end());
             if self.assignment.end.is_some() {
-                self.notices.extend(self.directory.unknown_end(&partition, &log));
+                self.notices.extend(self.directory.unknown_end(&partition, log));
             }
         }
-        self.notices.extend(std::mem::take(&mut self.skipped).summary());
+    }
+
+    /// Whether a complete read is followed by a committed batch, and so is not about the end of its log.
+    fn has_later_records(&mut self) -> bool {
+        self.assignment.end.is_some_and(|end| self.position >= end)
+            && !self.directory.ends_at_high_watermark(&self.assignment.partition)
+            && matches!(self.cursor.read(1, Offset(i64::MAX)), Ok(Some(_)))
     }
 
     /// Returns the log as it was opened.
