@@ -171,7 +171,9 @@ impl Follower<'_, '_> {
             .fold(wake_at, Duration::min);
         match self.reader.ready(consumer, wake_at) {
             Some(next) => Ok(next),
-            None if !self.pipeline.is_empty() => self.pipeline.print_oldest(self.reader).map(|()| Next::Time),
+            None if !self.pipeline.is_empty() => {
+                self.reader.print_oldest_job(&mut self.pipeline).map(|()| Next::Time)
+            }
             None => self.reader.wait(consumer, wake_at, Discovery::changed(self.options.discovery.as_ref())),
         }
     }
@@ -306,7 +308,7 @@ impl Follower<'_, '_> {
 
     fn print_jobs_while(&mut self, condition: fn(&Pipeline) -> bool) -> anyhow::Result<()> {
         while condition(&self.pipeline) && !self.reader.is_done() {
-            self.pipeline.print_oldest(self.reader)?;
+            self.reader.print_oldest_job(&mut self.pipeline)?;
         }
         Ok(())
     }

@@ -250,7 +250,7 @@ impl Merge {
 
     fn finish_job(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
         if matches!(self.waiting, Waiting::Records(_)) {
-            return self.pipeline.print_oldest(reader);
+            return reader.print_oldest_job(&mut self.pipeline);
         }
         let Some(Outcome { job, lines, rest_from }) = self.pipeline.take_oldest(reader.sink) else {
             return Ok(());

@@ -17,9 +17,9 @@ use klamm_client::Fetched;
 use klamm_record::batches;
 use parking_lot::Mutex;
 
-use super::reader::Reader;
 use super::rendered::Lines;
 use super::sink::Sink;
+use super::verdicts::Verdicts;
 use super::worker::{Chunk, Purpose, SpareLines, Worker};
 
 /// More threads do not help, since one thread reads and one writes.
@@ -119,7 +119,13 @@ impl Pipeline {
         let snapshot = self
             .snapshot
             .get_or_insert_with(|| Arc::new(Snapshot::of(sink, threads.count, self.purpose, &self.spare)));
-        for job in divide(fetched) {
+        let mut jobs = divide(fetched);
+        if self.purpose == Purpose::Select && jobs.len() < threads.count {
+            // The sink waits for them before it takes the next fetch.
+            let parts = threads.count.div_ceil(jobs.len());
+            jobs = jobs.iter().flat_map(|job| divide_offsets(job, parts)).collect();
+        }
+        for job in jobs {
             let (sender, chunks) = sync_channel(CHUNKS_PER_JOB);
             // If no thread takes the job, its channel closes and the sink gets all of it.
             let _ = threads.jobs.send((job.clone(), Arc::clone(snapshot), sender));
@@ -135,17 +141,12 @@ impl Pipeline {
         Some(oldest)
     }
 
-    /// Prints all of the oldest job.
-    pub(super) fn print_oldest(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
-        if let Some(rest) = self.write_oldest(reader.sink, reader.output)? {
-            reader.print(&rest)?;
-        }
-        reader.reset_idle();
-        Ok(())
-    }
-
     /// Writes the output of the oldest job. Returns the part that the sink has to print itself.
-    fn write_oldest(&mut self, sink: &mut Sink, output: &mut Output) -> anyhow::Result<Option<Fetched>> {
+    pub(super) fn write_oldest(
+        &mut self,
+        sink: &mut Sink,
+        output: &mut Output,
+    ) -> anyhow::Result<Option<Fetched>> {
         let Some(Pending { job: mut rest, version, chunks }) = self.pop_oldest() else { return Ok(None) };
         if version != sink.version() {
             return Ok(Some(rest));
@@ -192,15 +193,14 @@ impl Pipeline {
         Some(outcome)
     }
 
-    /// Waits for the oldest job of a selection.
-    pub(super) fn take_verdicts(&mut self) -> Option<Vec<(i64, bool)>> {
-        let chunk = self.pop_oldest()?.chunks.recv();
-        Some(chunk.map(|chunk| chunk.verdicts).unwrap_or_default())
-    }
-
-    pub(super) fn cancel(&mut self) {
-        self.pending.clear();
+    /// Starts the tests of the records of `fetched`, if that is worthwhile. Needs [`Purpose::Select`].
+    pub(super) fn select(&mut self, fetched: &Fetched, sink: &Sink) -> Option<Verdicts> {
+        if !sink.has_slow_tests() || !self.submit(fetched, sink) {
+            return None;
+        }
         self.pending_bytes = 0;
+        let chunks = std::mem::take(&mut self.pending).into_iter().flat_map(|pending| pending.chunks);
+        Some(Verdicts::new(Box::new(chunks.flat_map(|chunk| chunk.verdicts)), sink.version()))
     }
 
     pub(super) fn recycle(&self, mut lines: Lines) {
@@ -237,6 +237,19 @@ fn divide(fetched: &Fetched) -> Vec<Fetched> {
     }
     jobs.push(Fetched { batches: rest, ..fetched.clone() });
     jobs
+}
+
+/// Each part has all batches of `job`, and a share of its offsets.
+fn divide_offsets(job: &Fetched, parts: usize) -> impl Iterator<Item = Fetched> {
+    let first = batches(&job.batches).next().and_then(Result::ok);
+    let start = first.map_or(job.from, |batch| job.from.max(batch.header.base_offset.0));
+    let end = job.next_position().0;
+    let share = (end - start) / parts as i64 + 1;
+    (start..end).step_by(share.max(1) as usize).map(move |from| Fetched {
+        from,
+        end: end.min(from.saturating_add(share)),
+        ..job.clone()
+    })
 }
 
 impl Threads {

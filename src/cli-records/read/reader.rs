@@ -17,12 +17,13 @@ use super::gaps;
 use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::{Notices, report_missed};
-use super::pipeline::PIPE_BYTES;
+use super::pipeline::{PIPE_BYTES, Pipeline};
 use super::progress::{Direction, ReadProgress};
 use super::range::Range;
 use super::reads::Reads;
 use super::sink::Sink;
 use super::source::{Source, Span};
+use super::worker::Purpose;
 
 pub(crate) struct Reader<'a> {
     pub(crate) runtime: &'a Runtime,
@@ -32,6 +33,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) notices: Notices,
     pub(super) progress: ReadProgress,
     pub(super) reads: Reads,
+    /// Tests records for the sink, where that has to read them itself.
+    selecting: Pipeline,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) interrupt: Arc<Interrupt>,
     /// Whether the command ends by itself, as with `-e`.
@@ -102,6 +105,7 @@ impl Reader<'_> {
             notices,
             progress: ReadProgress::default(),
             reads: Reads::default(),
+            selecting: Pipeline::new(Purpose::Select),
             interrupt,
             has_end: false,
             idle: None,
@@ -325,13 +329,29 @@ impl Reader<'_> {
 
     /// Prints the selected records of `fetched`.
     pub(super) fn print(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
+        if self.sink.context.is_some() {
+            self.sink.verdicts = self.selecting.select(fetched, self.sink);
+        }
         let printed = self.sink.print(fetched, self.output);
+        self.sink.verdicts = None;
         printed.map_err(|error| self.notices.explain(error, fetched, self.output))
+    }
+
+    pub(super) fn print_oldest_job(&mut self, pipeline: &mut Pipeline) -> anyhow::Result<()> {
+        if let Some(rest) = pipeline.write_oldest(self.sink, self.output)? {
+            self.print(&rest)?;
+        }
+        self.reset_idle();
+        Ok(())
     }
 
     /// Adds the selected records of `fetched` to `held`.
     pub(crate) fn hold(&mut self, fetched: &Fetched, held: &mut Held) -> anyhow::Result<Added> {
+        if self.sink.context.is_none() && self.sink.tally.is_none() {
+            self.sink.verdicts = self.selecting.select(fetched, self.sink);
+        }
         let added = self.sink.hold(fetched, held, self.output);
+        self.sink.verdicts = None;
         added.map_err(|error| self.notices.explain(error, fetched, self.output))
     }
 

@@ -54,7 +54,8 @@ pub(crate) struct Sink {
     /// That of `reading`, while a topic is read to which it does not apply.
     pub(super) resting_prefilter: Option<Prefilter>,
     pub(super) stored_search: StoredSearch,
-    pub(super) verdicts: Verdicts,
+    /// For the one fetch that is being read.
+    pub(super) verdicts: Option<Verdicts>,
     /// `-c`.
     count_max: u64,
     /// `-u`.
@@ -99,7 +100,7 @@ impl Sink {
             reading: ReadState::default(),
             resting_prefilter: None,
             stored_search: StoredSearch::default(),
-            verdicts: Verdicts::default(),
+            verdicts: None,
             count_max,
             is_unbuffered: false,
             tally: None,
@@ -164,8 +165,13 @@ impl Sink {
         self.renderer.version() + self.decoder.as_ref().map_or(0, Decoder::version)
     }
 
-    pub(super) fn has_schemas(&self) -> bool {
-        self.decoder.as_ref().is_some_and(Decoder::has_schemas)
+    /// Whether testing records takes longer than reading them twice.
+    pub(super) fn has_slow_tests(&self) -> bool {
+        let selection = &self.renderer.selection;
+        if self.decoder.as_ref().is_some_and(Decoder::has_schemas) {
+            return selection.tests_content();
+        }
+        !selection.conditions.is_empty() && self.reading.prefilter.is_none()
     }
 
     /// Counts the records of `fetched` by its batches' headers. Returns false if they have to be printed.
@@ -254,9 +260,6 @@ impl Sink {
         let tally = self.tally.clone();
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
         self.prepare_for(fetched);
-        if self.context.is_some() {
-            self.select_ahead(fetched);
-        }
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
             let record = LogRecord::of(fetched, batch, record);
@@ -269,7 +272,6 @@ impl Sink {
             Ok::<_, PrintError>(if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         });
         self.reading = reading;
-        self.verdicts.clear();
         drop(tally);
         writer.write_rest(&mut self.buffer)?;
         let _ = read?;
@@ -319,17 +321,12 @@ impl Sink {
         let writer = &mut ChunkedWriter::new(output, None, false);
         self.prepare_for(fetched);
         let audits_all = self.tally.is_some() && held.keeps_all();
-        let holds_all = audits_all || self.context.is_some();
-        if !holds_all {
-            self.select_ahead(fetched);
-        }
         let mut reading = std::mem::take(&mut self.reading);
         let times_ms = if audits_all { None } else { self.renderer.selection.times_ms() };
         let added = held.add(fetched, &mut reading, times_ms.as_ref(), |record| {
-            Ok::<_, PrintError>(holds_all || self.selects(record, writer)?)
+            Ok::<_, PrintError>(audits_all || self.context.is_some() || self.selects(record, writer)?)
         });
         self.reading = reading;
-        self.verdicts.clear();
         added
     }
 
@@ -460,7 +457,10 @@ impl Sink {
         if !self.renderer.selection.tests_content() {
             return Ok(true);
         }
-        if let Some(is_selected) = self.verdicts.take(record.record.offset.0, self.version()) {
+        let version = self.version();
+        if let Some(verdicts) = &mut self.verdicts
+            && let Some(is_selected) = verdicts.take(record.record.offset.0, version)
+        {
             return Ok(is_selected);
         }
         let mut own = None;
