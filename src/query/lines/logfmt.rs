@@ -78,6 +78,9 @@ fn split_before(text: &[u8], is_end: impl Fn(&u8) -> bool) -> (&[u8], &[u8]) {
 fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
     let start = out.len();
     [b"\"", text, b"\""].iter().for_each(|part| out.extend_from_slice(part));
+    if text.iter().all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\\') {
+        return;
+    }
     if str::from_utf8(text).is_err() || !scan::is_portable(&out[start..], 0) {
         out.truncate(start);
         write_bytes(unescape_as_go(text).as_deref().unwrap_or(text), out);

@@ -87,13 +87,7 @@ pub(super) fn write_topic(topic: &str, columns_max: usize, out: &mut Vec<u8>) {
 
 /// Leaves the first line of `out[start..]`, with `…` in place of what does not fit `columns`. Returns its width.
 fn cut_line(out: &mut Vec<u8>, start: usize, columns: usize) -> usize {
-    let whole = fit(&out[start..], columns);
-    let is_cut = start + whole.bytes < out.len();
-    let kept = if is_cut && whole.columns == columns {
-        fit(&out[start..start + whole.bytes], columns.saturating_sub(1))
-    } else {
-        whole
-    };
+    let (kept, is_cut) = fit_with_ellipsis(&out[start..], columns);
     out.truncate(start + kept.bytes);
     for byte in &mut out[start..] {
         *byte = if *byte == b'\t' { b' ' } else { *byte };
@@ -108,13 +102,34 @@ fn cut_line(out: &mut Vec<u8>, start: usize, columns: usize) -> usize {
     kept.columns + 1
 }
 
+/// Like [`fit`]. If that is not all of `text`, it says so, and leaves a column free.
+fn fit_with_ellipsis(text: &[u8], columns: usize) -> (Fit, bool) {
+    let shorter = fit(text, columns.saturating_sub(1));
+    let rest = &text[shorter.bytes..];
+    // Only the characters of an emoji have to be measured together.
+    let whole = if text.is_ascii() {
+        let last = fit(rest, columns - shorter.columns);
+        Fit { bytes: shorter.bytes + last.bytes, columns: shorter.columns + last.columns }
+    } else {
+        fit(text, columns)
+    };
+    let is_cut = whole.bytes < text.len();
+    (if is_cut && whole.columns == columns { shorter } else { whole }, is_cut)
+}
+
 /// As much of the first line as fits `columns_max`. A tab takes one column.
 fn fit(text: &[u8], columns_max: usize) -> Fit {
     let mut fit = Fit { bytes: 0, columns: 0 };
     loop {
         let rest = &text[fit.bytes..];
-        let length = rest.iter().position(|byte| matches!(*byte, ESCAPE | b'\n')).unwrap_or(rest.len());
-        let part = fit_plain(&rest[..length], columns_max - fit.columns);
+        let room = columns_max - fit.columns;
+        let length =
+            rest.iter().position(|byte| matches!(*byte, ESCAPE | b'\n' | 0x80..)).unwrap_or(rest.len());
+        let part = if rest.get(length).is_none_or(u8::is_ascii) {
+            Fit { bytes: length.min(room), columns: length.min(room) }
+        } else {
+            fit_unicode(&rest[..memchr::memchr2(ESCAPE, b'\n', rest).unwrap_or(rest.len())], room)
+        };
         fit.bytes += part.bytes;
         fit.columns += part.columns;
         let [ESCAPE, style @ ..] = &rest[part.bytes..] else { return fit };
@@ -124,11 +139,7 @@ fn fit(text: &[u8], columns_max: usize) -> Fit {
 }
 
 /// Like [`fit`], for text without styles and line breaks.
-fn fit_plain(text: &[u8], columns_max: usize) -> Fit {
-    if text.is_ascii() {
-        let bytes = text.len().min(columns_max);
-        return Fit { bytes, columns: bytes };
-    }
+fn fit_unicode(text: &[u8], columns_max: usize) -> Fit {
     let text = str::from_utf8(text).unwrap_or_default();
     // The characters of an emoji are not as wide together as apart.
     let columns = text.width();
