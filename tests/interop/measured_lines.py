@@ -19,6 +19,7 @@ FOLLOWED_LINES = 60
 CONDITION = '.level == "error" and .ms > 2900'
 SQL = "SELECT * FROM read_ndjson('lines') WHERE level = 'error' AND ms > 2900"
 GROUPING_SQL = "SELECT level, count(*) FROM read_ndjson('lines') GROUP BY 1"
+USERS_SQL = "SELECT user, count(*) FROM read_ndjson('lines') GROUP BY 1 ORDER BY 2 DESC LIMIT 10"
 SINGLE_RUNS = 200
 # What separates a key from its value in each shape: the first member of an object, or the client's address.
 KEY_ENDS = {"flat": ",", "nested": ",", "access": " "}
@@ -68,6 +69,11 @@ def jobs(shape: str) -> Iterator[Job]:
         yield Job("`--where`", where, "DuckDB", f'duckdb -jsonlines -c "{SQL}"')
         yield Job("`-f '%s{.id}\\n'`", "klamm consume plain -d data -e -f '%s{.id}\\n'", "jq", "jq .id lines")
         yield Job("`count --by`", "klamm count plain -d data --by .level", "DuckDB", f'duckdb -jsonlines -c "{GROUPING_SQL}"')
+        yield Job("`count --by`, 50,000 groups", "klamm count plain -d data --by .user --top 10", "DuckDB",
+                  f'duckdb -jsonlines -c "{USERS_SQL}"')
+        one_user = f'.user == "{literal}"'
+        yield Job("`--where` for one string", f"klamm consume plain -d data -e --where '{one_user}'", "`rg`, then jq",
+                  f"rg -F {literal} lines | jq -c 'select({one_user})'")
 
 
 def shell(command: str, folder: Path) -> tuple[float, int]:
@@ -150,7 +156,7 @@ def short_runs(folder: Path) -> Iterator[str]:
 
 def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
     """The table, as lines."""
-    if missing := [tool for tool in ("zstd", "jq", "duckdb", "mlr", "mawk", "sqlite3") if not shutil.which(tool)]:
+    if missing := [tool for tool in ("zstd", "jq", "duckdb", "mlr", "mawk", "rg", "sqlite3") if not shutil.which(tool)]:
         raise SystemExit(f"not found: {', '.join(missing)}; DuckDB's command is in the Python package duckdb-cli")
     yield "| Lines | Job | klamm | Peer | The peer's time | Ratio |\n|---|---|---|---|---|---|"
     for shape in shapes or SHAPES:
