@@ -40,8 +40,7 @@ use crate::format::{RecordFormat, RecordView};
 use crate::output::Output;
 use crate::schemas::{Decoded, Queries, Side};
 
-/// Each thread that renders records has its own clone.
-#[derive(Clone)]
+/// Each thread that renders records has its own [copy](Self::copy).
 pub struct Renderer {
     pub selection: Selection,
     /// Whether a person reads the output, and is shown which records are context.
@@ -55,7 +54,6 @@ pub struct Renderer {
     leaves_counts: bool,
 }
 
-#[derive(Clone)]
 enum Layout {
     /// The value and this delimiter: the usual format, which needs no `RecordView`.
     Value(Vec<u8>),
@@ -76,6 +74,27 @@ enum Layout {
     /// Prints nothing.
     Counter(Counter),
     Nothing,
+}
+
+impl Layout {
+    fn copy(&self) -> Self {
+        match self {
+            Self::Value(delimiter) => Self::Value(delimiter.clone()),
+            Self::Format(format) => Self::Format(format.clone()),
+            Self::View(view) => Self::View(view.clone()),
+            Self::Program { program, search, is_for_terminal, view } => Self::Program {
+                program: program.clone(),
+                search: search.clone(),
+                is_for_terminal: *is_for_terminal,
+                view: view.clone(),
+            },
+            Self::Csv { table, is_for_terminal } => {
+                Self::Csv { table: table.clone(), is_for_terminal: *is_for_terminal }
+            }
+            Self::Counter(counter) => Self::Counter(counter.without_counts()),
+            Self::Nothing => Self::Nothing,
+        }
+    }
 }
 
 /// What a renderer has gathered besides its output.
@@ -150,9 +169,15 @@ impl Renderer {
     /// at once, or that would change the output for later ones. What it has appended by then is not valid.
     #[must_use]
     pub fn copy(&self) -> Self {
-        let mut copy = Self { changes: Changes::of_copy(), ..self.clone() };
+        let mut copy = Self {
+            selection: self.selection.clone(),
+            lines: self.lines.clone(),
+            layout: self.layout.copy(),
+            highlighter: self.highlighter.clone(),
+            changes: Changes::of_copy(),
+            ..*self
+        };
         copy.selection.conditions.skipped = Skipped::default();
-        copy.take_counts();
         match &mut copy.layout {
             Layout::Format(RecordFormat::Format(format)) => format.is_speculative = true,
             Layout::Csv { table, .. } => table.changes = copy.changes.clone(),
@@ -179,7 +204,7 @@ impl Renderer {
         table.keep(text)
     }
 
-    /// For [`Self::add_totals`] of the renderer that this is a clone of.
+    /// For [`Self::add_totals`] of the renderer that this is a copy of.
     pub fn take_totals(&mut self) -> Totals {
         Totals { skipped: std::mem::take(&mut self.selection.conditions.skipped), counts: self.take_counts() }
     }

@@ -21,7 +21,6 @@ const FIRST_MONDAY: Date = civil::date(1970, 1, 5);
 const TIME_BYTES: usize = size_of::<i64>();
 
 /// Sorts records into groups.
-#[derive(Clone)]
 pub struct Counter {
     by: Vec<Query>,
     measures: Vec<Measure>,
@@ -44,7 +43,8 @@ pub struct Measure {
 #[derive(Clone, Default)]
 struct Values(Vec<u8>);
 
-#[derive(Debug, Clone, Default)]
+/// It is not `Clone`, because it can be very large, and threads get new copies of a renderer at every change.
+#[derive(Debug, Default)]
 pub struct Counts {
     /// By the start of the period and the [`Values`].
     groups: Tallies,
@@ -141,6 +141,10 @@ impl Counter {
         let results = vec![Values::default(); by.len() + measures.len()];
         let scan = SharedScan::of(by.iter().chain(measures.iter().map(|measure| &measure.query)));
         Self { by, measures, periods, scan, counts: Counts::default(), results, key: Vec::new() }
+    }
+
+    pub(super) fn without_counts(&self) -> Self {
+        Self::new(self.by.clone(), self.measures.clone(), self.periods.clone())
     }
 
     pub(super) fn add_queries(&self, queries: &mut Queries) {

@@ -14,7 +14,7 @@ use crate::render::statistics::Numbers;
 /// All tables share it, so that a key is hashed only once.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::default);
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Tallies {
     /// Into `rows`.
     indexes: HashTable<usize>,
@@ -26,7 +26,7 @@ pub(super) struct Tallies {
     measures: usize,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct Row {
     hash: u64,
     /// It begins where that of the row before ends.
