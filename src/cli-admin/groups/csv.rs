@@ -2,6 +2,7 @@
 //! variants that spreadsheets save.
 
 use std::io::{self, Write as _};
+use std::iter;
 
 use csv::{ReaderBuilder, StringRecord};
 use klamm_cli_base::csv::{SEPARATORS, cell, named_separator, unescaped};
@@ -28,7 +29,7 @@ impl Row {
         if output.is_terminal() { output.line(self.text()) } else { writeln!(output, "{}", self.text()) }
     }
 
-    /// `None` for an empty row or a header. `source` begins with the text of `record`.
+    /// `None` for an empty row or a header. `source` is the text of `record`.
     fn of(record: &StringRecord, source: &str, separator: u8) -> Result<Option<Self>, RowError> {
         let mut cells: Vec<&str> = record.iter().map(bare).collect();
         while cells.pop_if(|cell| cell.is_empty()).is_some() {}
@@ -37,7 +38,7 @@ impl Row {
             [] => return Ok(None),
             // A spreadsheet that imported whole lines as one column quotes them.
             [_] if is_quoted && !record[0].contains(['\r', '\n']) => {
-                let line = records(&record[0], separator).next().unwrap_or_default();
+                let (line, _) = records(&record[0], separator).next().unwrap_or_default();
                 return Self::of(&line, &record[0], separator);
             }
             [topic, partition, offset] => (None, topic, partition, offset),
@@ -49,13 +50,17 @@ impl Row {
             return Ok(None);
         }
         let topic = TopicName::new(unescaped(topic)).map_err(|error| RowError::Topic(error.to_string()))?;
-        Ok(Some(Self {
+        let row = Self {
             group: group.map(|group| unescaped(group).to_owned()),
             topic: topic.to_string(),
             partition: i32::try_from(number(partition)?)
                 .map_err(|_| RowError::Number(format!("{partition:?} is not a partition")))?,
             offset: number(offset)?,
-        }))
+        };
+        // The parser accepts a quote that is never closed, as in a file that was cut within an offset.
+        let written = source.rsplit(char::from(separator)).map(bare).find(|cell| !cell.trim().is_empty());
+        number(written.unwrap_or_default())?;
+        Ok(Some(row))
     }
 }
 
@@ -77,10 +82,10 @@ pub(super) fn read(text: &str) -> Result<Vec<(usize, Row)>, String> {
 
 fn rows(text: &str, separator: u8) -> Result<Vec<(usize, Row)>, (usize, RowError)> {
     let mut rows = Vec::new();
-    for record in records(text, separator) {
+    for (record, end) in records(text, separator) {
         let Some(position) = record.position() else { continue };
         // The position lies before the line endings that were skipped.
-        let rest = &text[position.byte() as usize..];
+        let rest = &text[position.byte() as usize..end];
         let source = rest.trim_start_matches(['\r', '\n']);
         let line = position.line() as usize + rest[..rest.len() - source.len()].matches('\n').count();
         let row = Row::of(&record, source, separator).map_err(|error| (line, error))?;
@@ -89,11 +94,12 @@ fn rows(text: &str, separator: u8) -> Result<Vec<(usize, Row)>, (usize, RowError
     Ok(rows)
 }
 
-/// Reading cannot fail, because `text` is UTF-8 in memory, and rows may have any length.
-fn records(text: &str, separator: u8) -> impl Iterator<Item = StringRecord> {
+/// Each record with the position of its end. Reading cannot fail, because `text` is UTF-8 in memory, and rows may have any length.
+fn records(text: &str, separator: u8) -> impl Iterator<Item = (StringRecord, usize)> {
     let mut builder = ReaderBuilder::new();
     builder.has_headers(false).flexible(true).delimiter(separator);
-    builder.from_reader(text.as_bytes()).into_records().flatten()
+    let mut records = builder.from_reader(text.as_bytes()).into_records();
+    iter::from_fn(move || Some((records.next()?.ok()?, records.reader().position().byte() as usize)))
 }
 
 /// A cell without the spaces around it. The parser keeps quotes that follow a space.

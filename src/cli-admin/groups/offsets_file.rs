@@ -148,6 +148,8 @@ mod tests {
         for (text, what) in [
             ("t,0,5\nt,0", "line 2: topic,partition,offset"),
             ("t,x,5", "line 1: \"x\""),
+            ("\"t\",\"0\",\"5\"\r\n\"t\",\"1\",\"12", "line 2: \"\\\"12\" is not a number"),
+            ("t,0,\"3\"4\n", "line 1: "),
             ("t,0,-1", "line 1: partition and offset"),
             ("a b,0,1", "line 1: "),
             ("{\"topic\":\"t\"}", "line 1: "),
