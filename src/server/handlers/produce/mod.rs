@@ -255,6 +255,10 @@ impl Job {
                 let partition = name.and_then(|name| broker.core.partition(name, self.parts[at].index));
                 self.parts[at].state = match partition {
                     Ok(partition) => self.walk(broker, &partition, batch),
+                    // After the usual code, a producer must assume that the batch may be in the log.
+                    Err(ErrorCode::NotLeaderOrFollower) if broker.core.partitions.needs_full_start() => {
+                        State::Rejected(ErrorCode::LeaderNotAvailable.into())
+                    }
                     Err(code) => State::Rejected(code.into()),
                 };
             }

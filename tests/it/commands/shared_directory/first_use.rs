@@ -247,7 +247,8 @@ fn an_emptied_or_foreign_folder_is_refused_at_its_first_use() {
         let files = || entries(&dir.path.join("other-0")).iter().map(|(_, it)| it.len()).sum::<u64>();
         let before = files();
         dir.output_of("produce t", "x\n");
-        assert!(dir.run("produce other", "3\n").failed(1).contains("other-0"));
+        let message = dir.run("produce other", "3\n").failed(1);
+        assert!(message.contains("other-0") && !message.contains("may also have been written"), "{message}");
         assert!(dir.run("produce t", "x\n").failed(1).contains("other-0"));
         assert_eq!(files(), before);
     }
