@@ -39,7 +39,8 @@ const JOBS_PER_THREAD: usize = 3;
 /// For the small jobs of a merge, which would otherwise cost a wake-up each.
 const SMALL_JOBS_PER_THREAD: usize = 16;
 const PENDING_BYTES_MAX: usize = 16 << 20;
-const CHUNKS_PER_JOB: usize = 6;
+/// Enough for the JSON of a batch of 1 MB, so that a thread does not wait until the job before its own is written.
+const CHUNKS_PER_JOB: usize = 12;
 const SPARE_LINES_MAX: usize = 64;
 
 #[derive(Default)]
