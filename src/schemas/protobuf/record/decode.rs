@@ -180,7 +180,7 @@ impl Decoder<'_> {
             }
             (_, Some(DecimalMessage::Standard)) => self.decimal(start)?,
             (_, Some(DecimalMessage::VariableScale)) if is_scaled(layout, &found, count) => {
-                self.decimal(start)?
+                self.decimal(start)?;
             }
             _ => {}
         }
