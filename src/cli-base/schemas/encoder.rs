@@ -13,6 +13,7 @@ use super::client::{OtherResponse, Registry, RegistryError, percent_encode};
 use super::files::{Content, SchemaFile};
 use super::on_deep_stack;
 use crate::output::warn_directly;
+use crate::text_file::NOT_UTF8;
 
 /// What an [`Encoder`] needs to know besides its subject.
 #[derive(Default)]
@@ -117,11 +118,18 @@ impl Encoder {
     }
 }
 
+fn not_json(text: &[u8], why: &str) -> String {
+    match str::from_utf8(text) {
+        Ok(_) => format!("not JSON: {why}"),
+        Err(error) => format!("not JSON: byte {} {NOT_UTF8}", error.valid_up_to() + 1),
+    }
+}
+
 impl SchemaEncoder {
     fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         // The name of a branch adds a level.
         let depth_max = if self.union_branches { 2 * VALUE_DEPTH_MAX } else { VALUE_DEPTH_MAX };
-        let parse = || Tape::parse(text, depth_max).map_err(|why| format!("not JSON: {why}"));
+        let parse = || Tape::parse(text, depth_max).map_err(|why| not_json(text, &why));
         let mut data = match &self.schema {
             Parsed::Avro(document) => avro::encode::encode(document, parse()?.root(), self.union_branches)
                 .map_err(|error| error.to_string())?,

@@ -23,6 +23,7 @@ use serde_json::{Map, Value};
 use super::output::timestamp_type_name;
 use super::{InputHeader, InputRecord, RecordView, write_decimal};
 use crate::schemas::{DecodedBy, Side};
+use crate::text_file::NOT_UTF8;
 
 /// Fields that klamm or other tools print, and that are ignored on input.
 const IGNORED: &[&str] = &[
@@ -292,7 +293,7 @@ fn not_json(line: &[u8], error: &serde_json::Error) -> String {
         }
         Ok(_) => format!("not JSON: {error}"),
         Err(error) => format!(
-            "not JSON: invalid UTF-8 at byte {}; binary data must be base64-encoded as \"value_base64\" or \
+            "not JSON: byte {} {NOT_UTF8}; binary data must be base64-encoded as \"value_base64\" or \
              \"key_base64\", which 'klamm consume --json' does and kcat -J does not",
             error.valid_up_to() + 1
         ),

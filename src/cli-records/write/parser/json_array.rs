@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::text_file::NOT_UTF8;
 use klamm_json::scan::{self, StringError};
 use klamm_query::is_deeper;
 
@@ -12,7 +13,7 @@ use crate::write::error::SendError;
 /// A deeper element is not sent; checking it would take much of the stack.
 const DEPTH_MAX: usize = 1_000;
 const TOO_DEEP: &str = "the next element is nested more than 1000 levels deep; the rest was not sent";
-const NOT_JSON: &str = "the next element is not JSON in UTF-8; the rest was not sent";
+const NOT_JSON: &str = "the next element is not JSON; the rest was not sent";
 
 /// What may come next in the input.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -39,7 +40,7 @@ pub(super) fn take(
     receiver: &mut dyn Receiver,
 ) -> Result<Taken, SendError> {
     let malformed =
-        |rest: &[u8], why| Ok(Taken::until(bytes.len() - rest.len(), Place::AfterLastRecord, why));
+        |rest: &[u8], why: &str| Ok(Taken::until(bytes.len() - rest.len(), Place::AfterLastRecord, why));
     let mut rest = scan::skip_space(bytes);
     let mut value = Vec::new();
     while let [first, after @ ..] = rest {
@@ -59,7 +60,10 @@ pub(super) fn take(
                 if !receiver.admit(length)? {
                     return Ok(Taken::of(bytes.len() - rest.len()));
                 }
-                if !scan::is_valid(element, DEPTH_MAX) || str::from_utf8(element).is_err() {
+                if str::from_utf8(element).is_err() {
+                    return malformed(rest, &format!("the next element {NOT_UTF8}; the rest was not sent"));
+                }
+                if !scan::is_valid(element, DEPTH_MAX) {
                     let why = if is_deeper(element, DEPTH_MAX) { TOO_DEEP } else { NOT_JSON };
                     return malformed(rest, why);
                 }

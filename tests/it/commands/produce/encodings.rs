@@ -95,3 +95,19 @@ fn a_password_with_a_blank_at_its_end_is_taken_with_a_warning() {
     let changed = dir.klamm(&["users", "passwd", "anna"], b"open sesame\r\n");
     assert!(changed.code == Some(0) && !changed.err.contains("warning"), "{changed:?}");
 }
+
+#[test]
+fn every_structured_input_in_a_code_page_gets_the_advice_to_convert_it() {
+    let (dir, folder) = (LogDir::new(), tempfile::tempdir().unwrap());
+    let schema = folder.path().join("city.avsc");
+    std::fs::write(&schema, r#""string""#).unwrap();
+    for (flags, input) in [
+        (&["--csv"][..], &b"city\nK\xf6ln\n"[..]),
+        (&["--json"], b"{\"value\":\"K\xf6ln\"}\n"),
+        (&["--json-array"], b"[\"K\xf6ln\"]"),
+        (&["--schema", schema.to_str().unwrap()], b"\"K\xf6ln\"\n"),
+    ] {
+        let output = dir.klamm(&[&["produce", "t"], flags].concat(), input);
+        assert!(output.failed(1).contains("iconv -f WINDOWS-1252 -t UTF-8"), "{flags:?}");
+    }
+}
