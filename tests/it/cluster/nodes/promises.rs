@@ -184,7 +184,7 @@ fn an_adopted_cluster_keeps_its_records_on_a_new_node_until_it_has_its_files() {
     let mut nodes = stopped_cluster_of_kafkas();
     (0..2).for_each(|index| nodes.launch_one(index));
     eventually_blocking("the node of Kafka is named", || {
-        nodes.log(0).contains("broker 3 runs Apache Kafka or an older")
+        nodes.log(0).contains("broker 3 runs Apache Kafka, and does not know")
     });
     nodes.add_by_file(4, "broker");
     nodes.start_all();
