@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
-use hyper::header::{CONNECTION, LOCATION};
+use hyper::header::{CONNECTION, HOST, LOCATION};
 use klamm_types::Clock;
 use tokio::net::TcpStream;
 
@@ -101,7 +101,8 @@ impl Url {
             "" => self.to_string(),
             path => self.to_string().trim_end_matches('/').to_owned() + path,
         };
-        let mut builder = Request::builder().method(request.method).uri(uri).header(CONNECTION, "close");
+        let mut builder = Request::builder().method(request.method).uri(uri);
+        builder = builder.header(HOST, self.authority()).header(CONNECTION, "close");
         for (name, value) in request.fields {
             builder = builder.header(*name, *value);
         }
@@ -132,11 +133,7 @@ mod tests {
             while !request.ends_with(b"\r\n\r\n") {
                 request.push(stream.read_u8().await.unwrap());
             }
-            let request = String::from_utf8(request).unwrap();
-            assert!(
-                request.starts_with("GET /keys HTTP/1.1\r\n") && request.contains("\nhost: 127.0.0.1:"),
-                "{request}"
-            );
+            assert!(request.starts_with(b"GET /keys HTTP/1.1\r\nHost: 127.0.0.1:"), "{request:?}");
             for piece in response.chunks(piece) {
                 // The client may close early.
                 if stream.write_all(piece).await.is_err() {

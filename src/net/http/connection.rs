@@ -89,8 +89,12 @@ impl Connection {
         };
         let has_moved = Arc::default();
         let stream = Watched { stream, has_moved: Arc::clone(&has_moved) };
+        let mut builder = http1::Builder::new();
         // Otherwise hyper copies each body into a buffer, which an idle connection keeps.
-        let (sender, connection) = http1::Builder::new().writev(true).handshake(TokioIo::new(stream)).await?;
+        builder.writev(true);
+        // Simple servers know only this spelling.
+        builder.title_case_headers(true);
+        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
         // Its errors reach the request too.
         tokio::spawn(connection);
         Ok(Self { sender, has_moved })
