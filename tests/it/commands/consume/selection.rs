@@ -63,7 +63,7 @@ fn the_search_for_a_string_changes_no_output_and_no_advice() {
     // Matches are dense at first, and then rare.
     let line = |id: usize| match id {
         _ if id.is_multiple_of(1_100) => "text\n".to_owned(),
-        _ if (id < 300 && id % 7 > 0) || id % 401 < 2 => {
+        _ if (id < 300 && !id.is_multiple_of(7)) || id % 401 < 2 => {
             format!("{{\"id\":{id},\"n\":77,\"u\":\"\\u0061nna\"}}\n")
         }
         _ => format!("{{\"id\":{id},\"n\":5,\"u\":\"bob\"}}\n"),
