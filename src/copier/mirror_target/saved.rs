@@ -1,4 +1,4 @@
-//! Saves the batches that are about to be cut from a mirror, as a log directory that `klamm consume -d` reads.
+//! Saves the batches that are about to be cut from a mirror, as a private log directory that `klamm consume -d` reads.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,7 +11,9 @@ use klamm_client::{
 };
 use klamm_record::{BatchHeader, BatchRef, batches};
 use klamm_storage::backup::gap_batches;
-use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, SyncSet, create_dir_durably, replace_file};
+use klamm_storage::disk::{
+    Access, Disk, DiskFile, RealDisk, SyncSet, create_dir_durably, create_log_dir_durably, replace_file,
+};
 use klamm_storage::{Demand, Reserve};
 
 use crate::{Context as _, CopyError, Group};
@@ -99,7 +101,7 @@ impl SaveDirectory {
         let directory = self.unused_for(GROUPS_FILE)?;
         let disk = self.disk.as_ref();
         let file = directory.join(GROUPS_FILE);
-        create_dir_durably(disk, &directory)
+        create_log_dir_durably(disk, &directory)
             .and_then(|()| replace_file(disk, &file, lines.concat().as_bytes()))
             .context(|| format!("nothing is failed back: cannot write {}", file.display()))?;
         Ok(file)
@@ -193,6 +195,9 @@ impl SaveDirectory {
         let segment = match open {
             Some(segment) => segment,
             None => {
+                if let Some(log_dir) = partition_dir.parent() {
+                    create_log_dir_durably(self.disk.as_ref(), log_dir)?;
+                }
                 create_dir_durably(self.disk.as_ref(), partition_dir)?;
                 let base_offset = header.base_offset.0;
                 let file =

@@ -6,6 +6,7 @@ mod groups;
 mod losses;
 mod mistakes;
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use nix::sys::signal::Signal;
@@ -84,6 +85,7 @@ fn saved_directory(directory: &std::path::Path) -> std::path::PathBuf {
     let directories: Vec<_> =
         std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(directories.len(), 1, "{directories:?}");
+    assert_eq!(directories[0].metadata().unwrap().permissions().mode() & 0o777, 0o700, "it is private");
     directories[0].clone()
 }
 
