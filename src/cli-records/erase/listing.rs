@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{RecordView, json};
 use klamm_cli_base::output::{Output, Severity};
-use klamm_directory::erase::{Places, Reason};
+use klamm_directory::erase::{OtherTopic, Places, Reason};
 use klamm_types::{TopicName, plural, suggest};
 use serde_json::{Map, Value, json};
 
@@ -280,10 +280,16 @@ fn report_places(places: &Places, selection: &Selection, output: &mut Output) ->
             .error(format_args!("selected records may be left in {disks}: give each log directory with -d"));
         names.push(disks);
     }
-    // Only then have the other topics been searched.
-    let severity = if selection.is_by_content { Severity::Failure } else { Severity::Warning };
-    for (topic, why) in &places.topics {
-        output.report(severity, format_args!("the records may also be in topic {topic}: {why}"));
+    for (topic, kind) in &places.topics {
+        let severity = if selection.can_search(*kind) { Severity::Failure } else { Severity::Warning };
+        let why = match kind {
+            OtherTopic::Superseded => "a backup has kept it",
+            OtherTopic::DeadLetters => "it has a queue's dead letters",
+        };
+        output.report(
+            severity,
+            format_args!("the records may also be in topic {topic}: {why}; erase there too"),
+        );
         names.push(format!("topic {topic}"));
     }
     names

@@ -283,7 +283,7 @@ fn erase(
     Ok(Exit::Done)
 }
 
-/// Removes the places that have no selected record. Offsets and times alone cannot tell that of another topic.
+/// Removes the places that are known to have no selected record.
 fn keep_matching(places: &mut Places, node: &Node, run: &mut Run<'_>) -> anyhow::Result<()> {
     let selection = run.selection;
     for (path, what) in std::mem::take(&mut places.files) {
@@ -291,9 +291,9 @@ fn keep_matching(places: &mut Places, node: &Node, run: &mut Run<'_>) -> anyhow:
             places.files.push((path, what));
         }
     }
-    for (topic, why) in std::mem::take(&mut places.topics) {
-        if !selection.is_by_content || node.may_have_match_in_topic(&topic, &mut Copies(run))? {
-            places.topics.push((topic, why));
+    for (topic, kind) in std::mem::take(&mut places.topics) {
+        if !selection.can_search(kind) || node.may_have_match_in_topic(&topic, &mut Copies(run))? {
+            places.topics.push((topic, kind));
         }
     }
     Ok(())

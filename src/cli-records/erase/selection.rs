@@ -12,6 +12,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, split_position};
 use klamm_cli_base::times::is_relative;
 use klamm_cli_base::zones;
+use klamm_directory::erase::OtherTopic;
 use klamm_types::{Clock as _, Offset, Order as _, SystemClock, TopicName, TopicPartition};
 
 use super::Args;
@@ -206,6 +207,12 @@ impl Selection {
         let is_before = matches!(self.range.start, Start::Offset(start) if offset < start);
         let is_after = matches!(self.range.end, Some(End::Offset(end)) if offset >= end);
         !is_before && !is_after
+    }
+
+    /// Whether it can tell the copies of its records in such a topic. A dead letter names the offset of its job, but not the time.
+    pub(super) fn can_search(&self, kind: OtherTopic) -> bool {
+        let has_fixed_offsets = !self.is_only_trimmed && self.timestamps.is_none() && self.moving.is_none();
+        self.is_by_content || (has_fixed_offsets && kind == OtherTopic::DeadLetters)
     }
 
     /// Whether a record within [`Self::offsets`] is selected, if its content is.

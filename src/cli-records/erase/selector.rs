@@ -1,6 +1,7 @@
 //! Answers a log's erasure which records are selected, and passes those that it lists on to the listing.
 
 use std::collections::VecDeque;
+use std::str::FromStr;
 
 use indicatif::ProgressBar;
 use klamm_cli_base::format::LogOffsets;
@@ -15,8 +16,10 @@ use super::selection::{RecordSet, Selection};
 use super::{Args, Logs};
 use crate::read::sink::Sink;
 
-/// The header in which a dead letter names the topic of its job.
+/// The headers in which a dead letter names its job.
 const DEAD_LETTER_SOURCE: &[u8] = b"__dlq.errors.topic";
+const DEAD_LETTER_PARTITION: &[u8] = b"__dlq.errors.partition";
+const DEAD_LETTER_OFFSET: &[u8] = b"__dlq.errors.offset";
 
 pub(super) struct Run<'a> {
     pub(super) selection: &'a Selection,
@@ -190,6 +193,9 @@ impl Search for Copies<'_, '_> {
         if is_of_other_queue {
             return Ok(false);
         }
+        if !self.0.selection.is_by_content {
+            return Ok(copies_selected_job(record, self.0.selection));
+        }
         let in_log = self.0.in_log(batch, record);
         Ok(self.0.sink.test(in_log)? != Some(false))
     }
@@ -197,6 +203,22 @@ impl Search for Copies<'_, '_> {
     fn may_be_in(&self, _: Option<i32>, bytes: &[u8]) -> bool {
         self.0.may_be_in(None, bytes)
     }
+}
+
+/// Whether a dead letter has the content of a job at a selected offset.
+fn copies_selected_job(letter: &RecordRef<'_>, selection: &Selection) -> bool {
+    let Some(partition) = number_in_header(letter, DEAD_LETTER_PARTITION) else { return false };
+    let Some(offset) = number_in_header(letter, DEAD_LETTER_OFFSET) else { return false };
+    let has_content = letter.key.is_some() || letter.value.is_some();
+    has_content
+        && selection.has_partition(partition)
+        && selection.may_include_offset(offset)
+        && selection.includes(partition, offset, letter.timestamp_ms)
+}
+
+fn number_in_header<T: FromStr>(record: &RecordRef<'_>, key: &[u8]) -> Option<T> {
+    let value = record.headers.iter().find(|header| header.key == key)?.value?;
+    str::from_utf8(value).ok()?.parse().ok()
 }
 
 /// The records that `--tail` and `-c` leave of the selected ones; `None` without those flags.

@@ -11,4 +11,4 @@ mod places;
 pub use leftovers::Search;
 pub use log::{LogErasure, Reason, Selector, has_trimmed_records};
 pub use node::{Node, for_a_cluster};
-pub use places::Places;
+pub use places::{OtherTopic, Places};

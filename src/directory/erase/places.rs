@@ -20,10 +20,18 @@ pub struct Places {
     pub deleted: Vec<PathBuf>,
     /// Files and folders, each with what it is. They may have records that exist nowhere else, so the user decides.
     pub files: Vec<(PathBuf, &'static str)>,
-    /// Other topics that may have copies, each with the reason.
-    pub topics: Vec<(TopicName, &'static str)>,
+    /// Other topics that may have copies.
+    pub topics: Vec<(TopicName, OtherTopic)>,
     /// The number of the node's log directories that were not given.
     pub unseen_disks: usize,
+}
+
+/// Why another topic may have copies of the records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OtherTopic {
+    /// An earlier topic of the same name, in a backup.
+    Superseded,
+    DeadLetters,
 }
 
 impl Node {
@@ -103,9 +111,9 @@ impl Node {
         let names: BTreeSet<&TopicName> = image.topics().iter().map(|it| &it.name).collect_set();
         for name in names.into_iter().filter(|name| *name != topic) {
             if name.is_superseded(topic) {
-                places.topics.push((name.clone(), "a backup has kept it; erase there too"));
+                places.topics.push((name.clone(), OtherTopic::Superseded));
             } else if dead_letters.contains(name.as_str()) {
-                places.topics.push((name.clone(), "it has a queue's dead letters; erase there too"));
+                places.topics.push((name.clone(), OtherTopic::DeadLetters));
             }
         }
         Ok(())

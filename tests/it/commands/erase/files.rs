@@ -6,8 +6,8 @@ use std::path::Path;
 
 use super::{Home, SECRET};
 use crate::storage::adoption::copy_directory;
-use crate::support::Server;
 use crate::support::stored::files_in;
+use crate::support::{Server, run};
 
 const UNIQUE: &str = "0123456789abcdef0123456789abcdef";
 
@@ -121,6 +121,29 @@ fn deleted_files_are_cleared_and_other_places_are_listed() {
     assert!(left.iter().all(is_listed), "{left:?}");
     assert!(!home.run("erase t --grep absent").err.contains("dlq.t"));
     assert_eq!(home.records("t"), "1=a 3=b 5=c 7=d");
+}
+
+#[test]
+fn a_dead_letter_fails_the_erasure_of_its_jobs_offset() {
+    let home = Home::new();
+    home.produce("t", &format!("a {SECRET} b"));
+    home.produce("other", "c");
+    for topic in ["t", "other"] {
+        // Exit code 2 rejects a job.
+        let program = format!("if grep -q -e {SECRET} -e c; then exit 2; fi");
+        run(home.command(&format!("work {topic} -g {topic} -e -- sh -c")).arg(program)).failed(1);
+    }
+    for selection in ["--record 0@0,2", "-o 0:1", "-o 2"] {
+        let output = home.run(&format!("erase t {selection}"));
+        assert!(output.code == Some(0) && !output.err.contains("dlq."), "{selection}: {output:?}");
+    }
+    for selection in ["-o 1:2", "--record 0@1 --execute"] {
+        let message = home.run(&format!("erase t {selection}")).failed(1);
+        assert!(message.contains("dlq.t:") && !message.contains("dlq.other"), "{selection}: {message}");
+    }
+    home.erase(&format!("dlq.t --grep {SECRET}"));
+    home.erase("t --record 0@1");
+    assert_eq!(home.files_with_secret("d"), [""; 0]);
 }
 
 #[test]
