@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientConfig, Cluster, ConnectTo, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
-use klamm_types::{Boxed, Clock, shell_word};
+use klamm_types::{Boxed, Clock, shell_word, without_login};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
@@ -217,7 +217,8 @@ impl RegistryArgs {
                 shell_word(&text)
             )));
         }
-        let url: Url = text.parse().map_err(|why| usage(format!("'--schemas {text}': {why}")))?;
+        let url: Url =
+            text.parse().map_err(|why| usage(format!("'--schemas {}': {why}", without_login(&text))))?;
         let url = config.client.connect_to.apply(url);
         let tls = if url.has_tls {
             Some(config.http_tls_client().map_err(|error| usage(error.to_string()))?)

@@ -116,3 +116,14 @@ fn the_credentials_of_a_clusters_registry_are_sent_only_to_that_registry() {
     run_in(&cwd, &["schemas", "list", "-F", "klamm/prod.properties"], &[]).succeeded();
     assert_eq!(registry.join().unwrap(), [true, false, true]);
 }
+
+#[test]
+fn a_password_in_the_url_of_a_registry_is_not_printed() {
+    let cwd = WorkingDir::new();
+    cwd.save(
+        "klamm/prod.properties",
+        "bootstrap.servers=unix:none\nschema.registry.url=https://ann:sesame@registry\n",
+    );
+    let message = run_in(&cwd, &["schemas", "list", "-b", "@prod"], &[]).failed(2);
+    assert!(message.contains("https://…@registry") && !message.contains("sesame"), "{message}");
+}
