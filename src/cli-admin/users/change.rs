@@ -21,7 +21,7 @@ Examples:
   klamm users add anna -d data
   klamm users add anna --password-file FILE
   klamm users add bert --generate --client-files bert -F data/client.properties
-  openssl rand -base64 24 | tee anna.password | klamm users add anna")]
+  pass show kafka/anna | klamm users add anna")]
 pub(super) struct AddArgs {
     /// User name
     #[arg(value_name = "USER")]
