@@ -129,6 +129,10 @@ impl CursorFile {
         Ok(cursor)
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Moves the start of each span to its position, and reports what has happened to the log since then. Removes the spans
     /// whose positions are not in their logs, and returns their partitions.
     pub(crate) async fn resume(
@@ -158,7 +162,9 @@ impl CursorFile {
                 self.path.display()
             ));
         }
-        spans.retain(|span| !mismatches.contains_key(&span.partition));
+        let mut refused = self.refuse_copies(source, spans, output).await?;
+        refused.extend(mismatches.into_keys());
+        spans.retain(|span| !refused.contains(&span.partition));
         let resumed = Vec::from_iter(spans.iter().filter_map(|span| self.entry_of(span)));
         self.check_tombstones(source, self.pauses(resumed)).await?;
         spans.iter_mut().for_each(|span| self.move_start(span, is_first_run, output));
@@ -178,7 +184,7 @@ impl CursorFile {
                 entry.last_record = Some(mark);
             }
         }
-        Ok(mismatches.into_keys().collect())
+        Ok(refused.into_iter().collect())
     }
 
     /// Fails if the command has stood still for so long that it may have missed tombstones. Call it before records are
@@ -244,6 +250,42 @@ impl CursorFile {
             ));
         }
         Ok(())
+    }
+
+    /// Reports and returns the positions whose topic has another ID, and records from before the last run. An older backup or
+    /// another cluster has such records, and reading it from the beginning would repeat them. A new topic has none.
+    async fn refuse_copies(
+        &self,
+        source: &Source,
+        spans: &[Span],
+        output: &mut Output,
+    ) -> anyhow::Result<BTreeSet<TopicPartition>> {
+        let mut outdated = BTreeSet::new();
+        let mut begun = Vec::new();
+        for span in spans.iter().filter(|span| self.entry_of(span).is_none()) {
+            let Some(entry) = self.entries.get(&id_of(&span.partition)) else { continue };
+            outdated.insert(span.partition.clone());
+            if entry.offset > 0 {
+                begun.push(span.partition.clone());
+            }
+        }
+        if begun.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let mut firsts = source.offsets(&begun, 0).await?;
+        let since_last_run = source.offsets(&begun, self.read_ms.max(0)).await?;
+        firsts.retain(|partition, first| since_last_run.get(partition) != Some(&*first));
+        let topics = firsts.keys().map(|partition| &partition.topic).collect_set();
+        outdated.retain(|partition| topics.contains(&partition.topic));
+        for partition in &outdated {
+            output.damage(format_args!(
+                "{partition}: this is not the topic that the cursor has read, but it has records from before the last run, \
+                 as an older backup or another cluster has. Nothing is read from it, because records could be printed twice; \
+                 to read it from the beginning, remove its line from {}",
+                self.path.display()
+            ));
+        }
+        Ok(outdated)
     }
 
     /// `None` also if the topic has been recreated.

@@ -349,10 +349,10 @@ impl World {
         let mut reading =
             self.read(topic, &format!("consume {topic} {flag} {group} -e{limit} {}", self.target(route)))?;
         let removes_tombstones = self.model.setting(topic, "delete.retention.ms").is_some();
-        if removes_tombstones
-            && reading.output.code == 3
-            && reading.output.stderr.contains("has paused for longer")
-        {
+        let has_paused = removes_tombstones && reading.output.stderr.contains("has paused for longer");
+        let is_replaced =
+            has_cursor && reading.output.stderr.contains("not the topic that the cursor has read");
+        if reading.output.code == 3 && (has_paused || is_replaced) {
             self.group = format!("g{}", self.take_numbers(1));
             return Ok(());
         }

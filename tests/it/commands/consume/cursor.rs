@@ -52,6 +52,25 @@ fn expired_records_and_a_recreated_topic_are_noticed() {
 }
 
 #[test]
+fn another_topic_with_records_from_before_the_last_run_is_not_read_again() {
+    with_cursor(|target, path, consume| {
+        let other = tempfile::tempdir().unwrap();
+        let other = Target::dir(other.path());
+        other.produce(&["t", "--timestamp", "1h"], "a\n");
+        target.produce(&["t"], "a\nb\n");
+        consume(&[]).succeeded();
+        let refused = other.run(&["consume", "t", "-e", "--cursor", path]);
+        assert!(refused.failed(3).contains("remove its line") && refused.out.is_empty(), "{refused:?}");
+        assert_eq!(consume(&[]).succeeded(), "");
+        target.run(&["topics", "delete", "t", "--execute"]).succeeded();
+        target.produce(&["t", "--timestamp", "1h"], "a\n");
+        assert!(consume(&[]).failed(3).contains("remove its line"));
+        fs::write(path, "").unwrap();
+        assert_eq!(consume(&[]).succeeded(), "a\n");
+    });
+}
+
+#[test]
 fn records_that_nobody_has_read_are_printed_again() {
     with_cursor(|target, path, consume| {
         target.produce(&["t"], "a\n");
