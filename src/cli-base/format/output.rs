@@ -53,8 +53,8 @@ pub struct OutputFormat {
     null: Vec<u8>,
     /// Whether control characters in records are escaped.
     is_for_terminal: bool,
-    /// Whether a query's error fails the record, and is not reported: the output may never be printed.
-    pub(crate) is_speculative: bool,
+    /// Whether a query's error fails the record, instead of being reported and giving null.
+    pub(crate) is_strict: bool,
     pub(crate) highlighter: Highlighter,
 }
 
@@ -162,7 +162,7 @@ impl OutputFormat {
             steps,
             null: if show_null { b"NULL".to_vec() } else { Vec::new() },
             is_for_terminal: false,
-            is_speculative: false,
+            is_strict: false,
             highlighter: Highlighter::default(),
         }
     }
@@ -262,7 +262,7 @@ impl OutputFormat {
             Text::Value => field.query.find_in_value(&input)?,
             Text::Key | Text::Topic => field.query.find_in_record(&input)?,
         };
-        if self.is_speculative {
+        if self.is_strict {
             return found.map_err(FormatError::Record);
         }
         Ok(found.inspect_err(|why| field.report(record, why)).unwrap_or_default())

@@ -18,6 +18,7 @@ use crate::schemas::{Decoded, Queries};
 
 pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON log, '-R' and '--parse' read lines of text, \
     and '--schema FILE' and '--schemas' decode Avro and Protobuf";
+const FAILURE_REMEDY: &str = "if such records are expected, write '(CONDITION)?'";
 
 /// Conditions that must all match.
 #[derive(Default, Clone)]
@@ -62,6 +63,18 @@ impl Skipped {
         self.first_misfit = self.first_misfit.take().or(later.first_misfit);
         self.misorders += later.misorders;
         self.first_misorder = self.first_misorder.take().or(later.first_misorder);
+    }
+
+    /// Removes the records that would give exit code 1, and describes the first.
+    #[inline]
+    pub(super) fn take_error(&mut self) -> Option<String> {
+        if self.failed == 0 && self.misorders == 0 {
+            return None;
+        }
+        (self.failed, self.misorders) = (0, 0);
+        let misorder = self.first_misorder.take().map(|first| format!("a result may be wrong, {first}"));
+        let failure = self.first_failure.take();
+        failure.map(|first| format!("'--where' failed at {first}; {FAILURE_REMEDY}")).or(misorder)
     }
 
     #[cold]
@@ -329,9 +342,7 @@ impl Conditions {
             count => format!("{count}{more} records on which a condition failed, first"),
         };
         self.has_reported_failures = true;
-        output.error(format_args!(
-            "'--where' skipped {left_out} at {first}; if such records are expected, write '(CONDITION)?'"
-        ));
+        output.error(format_args!("'--where' skipped {left_out} at {first}; {FAILURE_REMEDY}"));
     }
 }
 

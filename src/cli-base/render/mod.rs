@@ -52,6 +52,8 @@ pub struct Renderer {
     changes: Changes,
     /// Whether a record fails where its formatting would add to the counts of [`Skipped`].
     leaves_counts: bool,
+    /// Whether a record fails where a query's error would only be counted.
+    is_strict: bool,
 }
 
 enum Layout {
@@ -122,6 +124,7 @@ impl Renderer {
             highlighter: Highlighter::default(),
             changes: Changes::default(),
             leaves_counts: false,
+            is_strict: false,
         }
     }
 
@@ -179,7 +182,7 @@ impl Renderer {
         };
         copy.selection.conditions.skipped = Skipped::default();
         match &mut copy.layout {
-            Layout::Format(RecordFormat::Format(format)) => format.is_speculative = true,
+            Layout::Format(RecordFormat::Format(format)) => format.is_strict = true,
             Layout::Csv { table, .. } => table.changes = copy.changes.clone(),
             _ => {}
         }
@@ -189,6 +192,24 @@ impl Renderer {
     /// For a copy whose records may be formatted again. It also fails for those that a later warning would count.
     pub fn leave_counts(&mut self) {
         self.leaves_counts = true;
+    }
+
+    /// From now on, a record fails if any query raises an error on it, or may have a wrong result.
+    pub fn make_strict(&mut self) {
+        self.is_strict = true;
+        if let Layout::Format(RecordFormat::Format(format)) = &mut self.layout {
+            format.is_strict = true;
+        }
+    }
+
+    #[inline]
+    fn check_queries(&mut self) -> Result<(), FormatError> {
+        if self.is_strict
+            && let Some(why) = self.selection.conditions.skipped.take_error()
+        {
+            return Err(FormatError::Record(why));
+        }
+        Ok(())
     }
 
     /// What a [copy](Self::copy) has rendered is valid until this grows.
@@ -329,6 +350,17 @@ impl Renderer {
         matches!(self.layout, Layout::Value(_) | Layout::Format(RecordFormat::Json { .. }))
     }
 
+    /// Whether all filters and conditions hold.
+    #[inline(always)]
+    pub fn selects(&mut self, record: LogRecord<'_>, decoded: &Decoded) -> Result<bool, FormatError> {
+        if !self.selection.tests_content() {
+            return Ok(true);
+        }
+        let is_selected = self.selection.has_content(record, decoded)?;
+        self.check_queries()?;
+        Ok(is_selected)
+    }
+
     /// Appends the record to `out` if it is selected, and returns whether it was. Otherwise like [`Self::format`].
     #[inline(always)]
     pub fn render(
@@ -338,7 +370,7 @@ impl Renderer {
         iteration: u64,
         out: &mut Vec<u8>,
     ) -> Result<bool, FormatError> {
-        if self.selection.tests_content() && !self.selection.has_content(record, decoded)? {
+        if !self.selects(record, decoded)? {
             return Ok(false);
         }
         self.format(record, decoded, iteration, out).map(|()| true)
@@ -429,6 +461,7 @@ impl Renderer {
             let flag = if matches!(self.layout, Layout::Csv { .. }) { "--columns" } else { "--jq" };
             let place = || conditions::place(record.topic, record.partition, record.offset);
             self.selection.conditions.skipped.add_misorder(flag, misorder, place);
+            self.check_queries().inspect_err(|_| out.truncate(start))?;
         }
         if let Layout::Csv { is_for_terminal: true, .. } = self.layout {
             escape_from(out, start, escape_text);

@@ -277,12 +277,19 @@ fn sink(
     {
         decoder.store_positions();
     }
+    if let Reading::Group(joined) = &request.reading
+        && joined.commit == CommitWhen::After
+    {
+        sink.set_group(&joined.id);
+    }
     match &request.reading {
         Reading::Group(_) if args.topics.iter().any(|topic| TopicPattern::is_pattern(topic)) => {}
         Reading::Group(_) => sink.load_formats(args.topics.iter().map(String::as_str))?,
         Reading::Assigned(offsets) => {
             sink.renderer.selection.filters.extend(offsets.window.clone());
-            sink.cursor = offsets.cursor.map(CursorFile::open).transpose()?;
+            if let Some(path) = offsets.cursor {
+                sink.set_cursor(CursorFile::open(path)?);
+            }
         }
     }
     Ok(sink)

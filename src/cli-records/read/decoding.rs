@@ -18,7 +18,7 @@ impl Decoder {
         Self { schemas: Some(schemas), decodes_internal: false }
     }
 
-    /// Says that a group or a cursor stores the position, also after a record that is skipped.
+    /// Says that a group or a cursor stores the position. With `--commit before`, it passes records that are skipped.
     pub(crate) fn store_positions(&mut self) {
         if let Some(schemas) = &mut self.schemas {
             schemas.store_positions();

@@ -82,6 +82,11 @@ pub(crate) enum PrintError {
         offset: i64,
         why: String,
     },
+    /// A stored position must not pass a record that was not printed.
+    Unprinted {
+        offset: i64,
+        why: String,
+    },
     Output(io::Error),
 }
 
@@ -96,6 +101,7 @@ impl PrintError {
             Self::Format { offset, why } => {
                 format!("the record at offset {offset} does not fit the format: {why}")
             }
+            Self::Unprinted { offset, why } => format!("stopped before the record at offset {offset}: {why}"),
             Self::Query { offset, error } => format!("record at offset {offset}: {error}"),
         };
         anyhow::anyhow!("{topic}-{partition}: {what}")

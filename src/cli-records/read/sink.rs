@@ -15,7 +15,7 @@ use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable};
 use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
-use klamm_types::{Clock as _, MessageLimit, SystemClock, plural};
+use klamm_types::{Clock as _, MessageLimit, SystemClock, plural, suggest};
 use parking_lot::Mutex;
 
 use super::PrintError;
@@ -72,6 +72,8 @@ pub(crate) struct Sink {
     named_records: MessageLimit,
     /// `--cursor`.
     pub(crate) cursor: Option<CursorFile>,
+    /// The group that commits the records once they are printed.
+    group: Option<String>,
     /// Empty between calls.
     pub(super) buffer: Vec<u8>,
 }
@@ -110,8 +112,21 @@ impl Sink {
             skipped: 0,
             named_records: MessageLimit::new(NAMED_RECORDS_MAX, NAMING_PERIOD),
             cursor: None,
+            group: None,
             buffer: Vec::new(),
         }
+    }
+
+    /// From now on, a record that cannot be printed ends the command, so that the group does not pass it.
+    pub(crate) fn set_group(&mut self, id: &str) {
+        self.group = Some(id.to_owned());
+        self.renderer.make_strict();
+    }
+
+    /// Like [`Self::set_group`], for a cursor.
+    pub(crate) fn set_cursor(&mut self, cursor: CursorFile) {
+        self.cursor = Some(cursor);
+        self.renderer.make_strict();
     }
 
     /// The number of records that may still be printed.
@@ -553,7 +568,8 @@ impl Sink {
         Ok(Some(decoder.decode_key(record)))
     }
 
-    /// Reports and skips a record whose error concerns only itself. Any other error is fatal, as it would recur.
+    /// Reports and skips a record whose error concerns only itself, unless a position is stored. Any other error is fatal, as it
+    /// would recur.
     #[cold]
     fn skip(
         &mut self,
@@ -582,6 +598,10 @@ impl Sink {
         why: &str,
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
+        if let Some(remedy) = self.how_to_pass(record) {
+            let why = format!("{why}. The next run begins there; {remedy}");
+            return Err(PrintError::Unprinted { offset: record.record.offset.0, why });
+        }
         self.skipped += 1;
         let now = message_time();
         self.report_unnamed(now, writer.output);
@@ -595,6 +615,18 @@ impl Sink {
                 .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
         }
         Ok(())
+    }
+
+    /// `None` unless a group or a cursor stores the position after what is printed.
+    fn how_to_pass(&self, LogRecord { topic, partition, record, .. }: LogRecord<'_>) -> Option<String> {
+        let next = record.offset.0 + 1;
+        if let Some(cursor) = &self.cursor {
+            let path = cursor.path().display();
+            return Some(format!("to skip the record, set the partition's offset in {path} to {next}"));
+        }
+        let group = self.group.as_ref()?;
+        let reset = suggest!("groups reset {} {}:{} --to {} --execute", group, topic, partition, next);
+        Some(format!("{reset} skips the record"))
     }
 }
 

@@ -190,8 +190,7 @@ impl Copies {
                 Ok(Some(Text::Lacking))
             };
         };
-        let selection = &mut self.renderer.selection;
-        if selection.tests_content() && !selection.has_content(record, decoded).map_err(|_| Stopped)? {
+        if !self.renderer.selects(record, decoded).map_err(|_| Stopped)? {
             return Ok(None);
         }
         let start = out.len();

@@ -162,3 +162,35 @@ fn what_a_file_has_not_synced_is_printed_again() {
         assert_eq!(topic.rest(line), topic.lines, "{line}");
     }
 }
+
+#[test]
+fn a_position_stays_before_a_record_on_which_a_query_fails() {
+    let failing = [
+        ["--jq", ".n + 1"],
+        ["--jq", ".n > 0"],
+        ["--where", ".n + 1"],
+        ["--where", ".n > 0"],
+        ["--columns", ".n+1"],
+        ["-f", "%o %s{.n + 1}\\n"],
+    ];
+    let home = tempfile::tempdir().unwrap();
+    let target = Target::dir(&home.path().join("data"));
+    // Enough for the threads.
+    let good = "{\"n\":1}\n".repeat(5_000);
+    target.produce(&["t"], format!("{good}{{\"n\":\"x\"}}\n{{\"n\":3}}\n"));
+    for (number, query) in failing.iter().enumerate() {
+        let name = home.path().join(number.to_string());
+        for flag in ["-g", "--cursor"] {
+            let consume = ["consume", "t", "-e", flag, name.to_str().unwrap()];
+            let stopped = target.run(&[&consume[..], query].concat());
+            assert!(
+                stopped.failed(1).contains("stopped before the record at offset 5000"),
+                "{flag} {query:?}"
+            );
+            let header_lines = usize::from(query[0] == "--columns");
+            assert_eq!(stopped.out.lines().count(), 5_000 + header_lines, "{flag} {query:?}");
+            assert!(stopped.out.ends_with('\n'), "{flag} {query:?}");
+            assert_eq!(target.run(&consume).succeeded(), "{\"n\":\"x\"}\n{\"n\":3}\n", "{flag} {query:?}");
+        }
+    }
+}

@@ -136,7 +136,9 @@ fn records_on_which_a_condition_fails_are_counted_and_the_first_error_is_shown()
     // Enough for the threads of `consume`.
     let lists = "{\"items\":[{\"sku\":\"a\"}]}\n{\"items\":null}\n".repeat(3_000);
     Target::dir(dir.path()).produce(&["t"], format!("{selected}{lists}text\n"));
-    let all = with_each_command(dir.path(), "g", r#".items.sku == "a""#);
+    let mut all = with_each_command(dir.path(), "g", r#".items.sku == "a""#);
+    let of_group = all.remove(2);
+    assert!(of_group.failed(1).contains("stopped before the record at offset 1") && of_group.out == selected);
     assert!(all[0].err.contains("first at offset 1 of t-0: cannot index"), "{:?}", all[0]);
     for output in all {
         // A command that follows the topic reports the first records early, and the others at its end.
@@ -207,7 +209,7 @@ fn a_record_that_is_nested_too_deeply_is_reported_and_the_others_are_printed() {
         (&["-f", "%s{.a}\\n"], &fields),
         (&["--where", ".a"], &values),
         (&["--where", ".a", "--tail", "2"], &values),
-        (&["--where", ".a", "-g", "g"], &values),
+        (&["--where", ".a", "-g", "g", "--commit", "before"], &values),
     ];
     for (flags, expected) in cases {
         let output = target.run(&[&["consume", "t", "-e"], flags].concat());
