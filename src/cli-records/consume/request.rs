@@ -109,6 +109,9 @@ fn chooses_offsets(args: &Args, input: &Input) -> bool {
     input.files.is_some()
         || args.skip_damaged
         || args.cursor.is_some()
+        || !args.offset.is_empty()
+        || args.partitions.is_some()
+        || args.tail.is_some()
         || args.times.is_given()
         || args.search.reverse
         || args.search.has_context()
