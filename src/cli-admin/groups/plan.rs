@@ -11,8 +11,10 @@ const EXPECTED: &str =
 pub(super) enum Target {
     Earliest,
     Latest,
-    /// The committed offset, or the log end offset if there is none.
+    /// The committed offset.
     Current,
+    /// Kafka's `--to-current`: the committed offset, or the log end offset if there is none.
+    CurrentOrLatest,
     Offset(i64),
     /// The first record at or after this time, or the log end offset if there is none.
     TimeMs(i64),

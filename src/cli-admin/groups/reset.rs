@@ -23,6 +23,9 @@ use super::plan::{Change, Target};
 use super::source::Source;
 use super::undo::Before;
 
+/// A time that was taken on another machine may be this far ahead.
+const CLOCK_SKEW_MS: i64 = 60_000;
+
 /// Reset a group's committed offsets.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -124,7 +127,14 @@ impl ResetOptions {
     fn spec(&self, group: &str, now_ms: i64) -> anyhow::Result<ResetSpec> {
         let wrong = |flag: &str, error: &dyn std::fmt::Display| usage(format!("'--{flag}': {error}"));
         let target = if let Some(text) = &self.to {
-            Target::parse(text, now_ms).map_err(|error| wrong("to", &error))?
+            let target = Target::parse(text, now_ms).map_err(|error| wrong("to", &error))?;
+            if matches!(target, Target::TimeMs(time_ms) if time_ms > now_ms + CLOCK_SKEW_MS) {
+                return Err(usage(format!(
+                    "'--to {text}' is in the future, so the group would skip all unread records; 'yesterday 23:30' \
+                     selects a time of the day before, and 'latest' the end"
+                )));
+            }
+            target
         } else if let Some(by) = self.shift_by {
             Target::Shift(by)
         } else if let Some(offset) = self.to_offset {
@@ -143,7 +153,7 @@ impl ResetOptions {
         } else if self.to_latest {
             Target::Latest
         } else if self.to_current {
-            Target::Current
+            Target::CurrentOrLatest
         } else {
             return Err(usage(
                 "specify the new offsets: '--to POSITION', '--shift-by N' or '--from-file FILE'",
@@ -327,7 +337,8 @@ fn target_offset(
     let offset = match target {
         Target::Earliest => start,
         Target::Latest => end,
-        Target::Current => current.unwrap_or(end),
+        Target::Current => current.ok_or("no committed offset to keep")?,
+        Target::CurrentOrLatest => current.unwrap_or(end),
         Target::Offset(offset) => offset,
         Target::Shift(by) => match current {
             Some(current) => current.saturating_add(by),
@@ -438,7 +449,8 @@ mod tests {
         assert_eq!(offset(Target::Earliest, None), Ok(5));
         assert_eq!(offset(Target::Latest, None), Ok(10));
         assert_eq!(offset(Target::Current, Some(7)), Ok(7));
-        assert_eq!(offset(Target::Current, None), Ok(10));
+        assert!(offset(Target::Current, None).is_err());
+        assert_eq!(offset(Target::CurrentOrLatest, None), Ok(10));
         assert_eq!(offset(Target::Shift(-2), Some(7)), Ok(5));
         assert!(offset(Target::Shift(-2), None).is_err());
         assert_eq!(offset(Target::TimeMs(0), None), Ok(6));

@@ -312,6 +312,7 @@ fn offsets_move_by_every_means_and_only_with_execute() {
     let saved = broker.dir().join("saved");
     std::fs::write(&saved, broker.run(&["groups", "export", "g"]).succeeded()).unwrap();
     reset(&["t", "--to", "@-1h", "--execute"]).succeeded();
+    assert!(reset(&["t", "--to", "2200-01-01", "--execute"]).failed(2).contains("is in the future"));
     assert_eq!(total_lag(&broker), 20);
     reset(&["--from-file", saved.to_str().unwrap(), "--execute"]).succeeded();
     assert_eq!(total_lag(&broker), 2);
@@ -325,6 +326,8 @@ fn offsets_move_by_every_means_and_only_with_execute() {
     reset(&["--from-file", kafkas.to_str().unwrap(), "--execute"]).succeeded();
     assert_eq!(total_lag(&broker), 20);
     assert!(reset(&["nothere", "--to", "earliest"]).failed(1).contains("does not exist"));
+    broker.run(&["topics", "alter", "t", "-p", "3"]).succeeded();
+    assert!(reset(&["t", "--to", "current", "--execute"]).failed(1).contains("t-2: no committed offset"));
 }
 
 #[test]
@@ -380,6 +383,19 @@ fn a_transaction_marker_behind_the_last_record_is_no_lag() {
 fn run_line(broker: &Server, line: &str) -> CommandOutput {
     let (command, arguments) = line.split_once(' ').unwrap();
     run_with_input(klamm().args([command, "-b", broker.address()]).args(arguments.split(' ')), "x\n")
+}
+
+#[test]
+fn a_group_in_the_properties_does_not_override_the_flags_that_select_offsets() {
+    let broker = serving();
+    for partition in [0, 0, 1] {
+        run_line(&broker, &format!("produce t -p {partition}")).succeeded();
+    }
+    for flags in ["-o 1", "-p 1", "--tail 1"] {
+        assert_eq!(count(&run_line(&broker, &format!("consume t -e -X group.id=g {flags}"))), 1, "{flags}");
+    }
+    assert_eq!(count(&run_line(&broker, "consume t -e -X group.id=g")), 3);
+    assert_eq!(total_lag(&broker), 0);
 }
 
 #[test]
