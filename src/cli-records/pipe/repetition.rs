@@ -34,8 +34,8 @@ enum Evidence {
     None,
 }
 
-/// Refuses to start if offsets can expire and the group may have written to `destination` before. Otherwise, it warns of
-/// records there.
+/// Refuses to start if the group has written to `destination` before, or may have before its offsets expired. Otherwise, it
+/// warns of records there.
 pub(super) async fn check(
     group: &Group,
     subscription: &Subscription,
@@ -146,16 +146,14 @@ async fn find_evidence(
 ) -> anyhow::Result<Evidence> {
     let cluster = group.cluster();
     let expired_until_ms = expiry::expired_until_ms(group).await;
-    if expired_until_ms < 0 {
-        // The retention is as good as unlimited.
-        return Ok(Evidence::None);
-    }
     let output_times = expiry::first_times(cluster, outputs).await;
     let can_have_expired =
         first_ms <= expired_until_ms && output_times.values().any(|time_ms| *time_ms <= expired_until_ms);
     let mut search = Search {
         writers: writers(group, config).await,
         expired_until_ms: if can_have_expired { expired_until_ms } else { i64::MIN },
+        // Where no offset expires, the usual cause of their loss is a recreated source, whose records are all new.
+        own_since_ms: if expired_until_ms < 0 { first_ms } else { i64::MIN },
         bytes_left: SEARCH_BYTES_MAX,
     };
     if !can_have_expired && !search.writers.values().any(|writer| *writer == Writer::Own) {
@@ -214,6 +212,8 @@ async fn writers(group: &Group, config: &ClientConfig) -> BTreeMap<i64, Writer> 
 struct Search {
     writers: BTreeMap<i64, Writer>,
     expired_until_ms: i64,
+    /// An earlier commit of this pipe is no evidence.
+    own_since_ms: i64,
     bytes_left: usize,
 }
 
@@ -225,11 +225,13 @@ impl Search {
                 continue;
             }
             match self.writers.get(&batch.header.producer_id.0) {
-                Some(Writer::Own) => return ControlFlow::Break(Some(Evidence::OwnOutput)),
+                Some(Writer::Own) if batch.header.max_timestamp_ms >= self.own_since_ms => {
+                    return ControlFlow::Break(Some(Evidence::OwnOutput));
+                }
                 None if batch.header.max_timestamp_ms <= self.expired_until_ms => {
                     return ControlFlow::Break(Some(Evidence::OldOutput));
                 }
-                Some(Writer::Other) | None => {}
+                Some(Writer::Own | Writer::Other) | None => {}
             }
         }
         self.bytes_left = self.bytes_left.saturating_sub(bytes.len());

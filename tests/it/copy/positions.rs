@@ -240,9 +240,21 @@ fn a_worker_and_a_pipe_say_what_their_groups_have_lost() {
     let pipe = "klamm pipe t out -g p -e -d a -- cat";
     assert!(!site.run(pipe).err.contains("warning"));
     site.must("klamm groups delete p --execute -d a");
-    assert!(site.run(pipe).err.contains("they are written again"));
+    assert!(site.run(pipe).failed(1).contains("records that it has written"));
     site.must("klamm offsets trim t=10 --execute -d a");
     assert!(site.run("klamm work t -g w -e -d a -- true").err.contains("from 2 to 9"));
+}
+
+#[test]
+fn a_pipe_without_offsets_refuses_a_restored_source_and_takes_a_new_one() {
+    let site = Site::with_brokers(0);
+    let pipe = "klamm pipe t out -g p -e -d a -- cat";
+    let delete = "klamm topics delete t --execute -d a";
+    site.must(&format!("seq 2 | klamm produce t -d a; klamm backup safe -d a; {pipe}"));
+    site.must(&format!("{delete}; klamm restore safe t --execute -d a"));
+    assert!(site.run(pipe).failed(1).contains("klamm groups reset p t:0"));
+    site.must(&format!("{delete}; echo 3 | klamm produce t -d a; {pipe}"));
+    assert_eq!(site.must("klamm consume out -e -d a"), "1\n2\n3\n");
 }
 
 #[test]
