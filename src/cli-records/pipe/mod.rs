@@ -201,10 +201,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     });
     runtime.shutdown_timeout(Duration::ZERO);
     let exit = outcome?;
-    if interrupt.has_cut_short(args.exit) {
-        return Ok(Exit::Interrupted);
-    }
-    Ok(if interrupt.is_set() { Exit::Done } else { exit })
+    Ok(if interrupt.has_cut_short(args.exit) { Exit::Interrupted } else { exit })
 }
 
 /// Without the member's generation in TxnOffsetCommit, two members could commit the same batch (KIP-447).
