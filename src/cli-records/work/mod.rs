@@ -61,8 +61,8 @@ use crate::program::Input;
 /// one is used; KLAMM_OMITTED counts the omissions, and --json passes everything. With --batch, the variables describe
 /// the first record and exclude key and headers.
 ///
-/// GROUP is a share group, which Apache Kafka supports from 4.2. A new group starts at the earliest offset and reads
-/// only committed records, unless its share.auto.offset.reset and share.isolation.level are set.
+/// GROUP is a share group, which Apache Kafka supports from 4.2. A new group starts at the earliest offset, and a group
+/// without other members reads only committed records, unless its share.auto.offset.reset and share.isolation.level are set.
 ///
 /// On Ctrl-C or SIGTERM, klamm waits for running commands to exit. A second signal terminates them and releases their
 /// records.
@@ -212,7 +212,10 @@ async fn work(
     };
     let queue = tokio::select! {
         queue = prepare => queue?,
-        exit = signals.next() => return Ok(exit),
+        exit = signals.next() => {
+            anyhow::ensure!(!args.exit || exit == Exit::Interrupted, "stopped before the first job");
+            return Ok(exit);
+        }
     };
     let exit = tokio::select! {
         exit = Worker::new(args, input, queue, &config.consumer, &received, output).run(signals) => exit,

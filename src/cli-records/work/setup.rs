@@ -21,8 +21,8 @@ use crate::member::offsets;
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const ISOLATION_LEVEL: &str = "share.isolation.level";
 /// With Kafka's defaults, a new group would skip existing jobs and run jobs from aborted transactions.
-const NEW_GROUP_CONFIGS: [(&str, &str); 2] =
-    [(OFFSET_RESET, "earliest"), (ISOLATION_LEVEL, "read_committed")];
+const START_AT_EARLIEST: (&str, &str) = (OFFSET_RESET, "earliest");
+const ONLY_COMMITTED: (&str, &str) = (ISOLATION_LEVEL, "read_committed");
 
 /// A group that is ready to be joined.
 pub(super) struct Queue {
@@ -53,8 +53,8 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
             suggest!("topics create {}", topic)
         );
     }
-    let kind = describe(cluster, name).await?.map(|view| view.kind);
-    if kind.is_some_and(|kind| kind != "share") {
+    let view = describe(cluster, name).await?;
+    if view.as_ref().is_some_and(|view| !view.is_share()) {
         bail!("group {name} is a consumer group, and jobs need a share group: choose another name");
     }
     // The READ permission on a group does not imply DESCRIBE_CONFIGS.
@@ -62,9 +62,14 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     if args.dead_letters.is_some() {
         dead_letters::ensure(args, group, output).await.context("'--dead-letters'")?;
     }
+    let wanted: &[(&str, &str)] = match &view {
+        None => &[START_AT_EARLIEST, ONLY_COMMITTED],
+        // `groups reset` or another client may have created it.
+        Some(view) if !view.is_active() => &[ONLY_COMMITTED],
+        Some(_) => &[],
+    };
     let is_configured = match &settings {
-        Some(settings) if kind.is_none() => configure_new(group, settings).await?,
-        Some(settings) => settings.is_set(OFFSET_RESET),
+        Some(settings) => configure(group, settings, wanted).await?,
         None => false,
     };
     let mut only_topic = None;
@@ -99,11 +104,11 @@ async fn warn_of_hidden(group: &Group, partitions: &[TopicPartition], output: &m
     }
 }
 
-/// Configures a new group to start at the earliest offset. Returns whether a setting now says where it starts.
-async fn configure_new(group: &Group, settings: &Configs) -> anyhow::Result<bool> {
-    let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
+/// Gives the group those of `wanted` for which it has no setting. Returns whether a setting now says where it starts.
+async fn configure(group: &Group, settings: &Configs, wanted: &[(&str, &str)]) -> anyhow::Result<bool> {
+    let unset: Vec<_> = wanted.iter().copied().filter(|(key, _)| !settings.is_set(key)).collect();
     match set_for_group(group.cluster(), group.id(), &unset).await {
-        Ok(()) => Ok(true),
+        Ok(()) => Ok(settings.is_set(OFFSET_RESET) || wanted.contains(&START_AT_EARLIEST)),
         Err(error) if error.downcast_ref().is_some_and(|it: &ClientError| !it.is_refusal()) => Err(error),
         Err(_) => Ok(settings.is_set(OFFSET_RESET)),
     }

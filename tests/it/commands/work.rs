@@ -300,6 +300,28 @@ fn a_worker_that_may_only_consume_runs_the_jobs_that_are_waiting() {
 }
 
 #[test]
+fn a_worker_that_may_only_consume_leaves_the_jobs_of_a_recreated_topic_to_its_next_start() {
+    let broker = queue("a\n", &[]);
+    broker.run(&["acls", "allow", "User:ANONYMOUS", "all", "group:g"]).succeeded();
+    broker.run(&["acls", "deny", "User:ANONYMOUS", "alter-configs", "group:g"]).succeeded();
+    let mut running = Process::start(&mut worker(&broker, &[], &["cat"]));
+    assert_eq!(running.line(), "a");
+    broker.run(&["topics", "delete", "t", "--execute"]).succeeded();
+    produce(&broker, "b\n", &[]).succeeded();
+    running.wait().failed(1);
+    assert_eq!(work(&broker, &["-e"], "cat").succeeded(), "b\n");
+}
+
+#[test]
+fn a_group_that_a_reset_has_created_runs_no_aborted_job() {
+    let broker = queue("a\n", &[]);
+    produce(&broker, "{\"value\":\"aborted\"}\nnot JSON\n", &["--json", "--transactional-id", "x"]).failed(1);
+    assert_eq!(broker.run(&["consume", "t", "-e", "--uncommitted"]).succeeded(), "a\naborted\n");
+    broker.run(&["groups", "reset", "g", "t", "--share", "--to", "earliest", "--execute"]).succeeded();
+    assert_eq!(work(&broker, &["-e"], "cat").succeeded(), "a\n");
+}
+
+#[test]
 fn the_guard_ends_a_worker_whose_queue_is_longer_than_it_may_lock() {
     let broker = queue(&"job\n".repeat(150), &[]);
     broker.run(&["configs", "set", "group:g", "share.partition.max.record.locks=100"]).succeeded();
