@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use klamm_protocol::ErrorCode;
+
 use super::super::delivery::{DeliveryCause, ProducerNotice, WaitCause};
 use super::Sender;
+use crate::denial::not_authorized_message;
 use crate::error::ClientError;
 use crate::options::waits::REPORT_SILENCE_AFTER;
 
@@ -21,7 +24,7 @@ pub enum WaitPolicy {
     Broker,
     /// Also for disk space, as long as `buffer.memory` has room.
     SpaceWhileBuffered,
-    /// For both, and also for the end of a restore and for the correction of a clock, until the delivery timeout.
+    /// For both, and also for a permission, for a read-only topic and for the correction of a clock, until the delivery timeout.
     BrokerAndSpace,
     /// The same without a limit.
     Unlimited,
@@ -57,9 +60,23 @@ impl Sender {
         }
     }
 
-    /// Whether a batch is sent again after a rejection that a restore or a wrong clock has caused.
+    /// Whether a batch is sent again after a rejection that somebody can end, as by setting a clock.
     pub(super) fn outlasts_rejections(&self) -> bool {
         matches!(self.outage.policy, WaitPolicy::BrokerAndSpace | WaitPolicy::Unlimited)
+    }
+
+    /// Whether records wait after `code`, until a permission is granted or a read-only topic becomes writable.
+    pub(super) fn outlasts_refusal(&self, code: Option<ErrorCode>) -> bool {
+        use ErrorCode::{ClusterAuthorizationFailed, PolicyViolation, TopicAuthorizationFailed};
+        // A transaction would time out, so its owner has to wait.
+        if self.rules.is_transactional || !self.outlasts_rejections() {
+            return false;
+        }
+        matches!(code, Some(TopicAuthorizationFailed | ClusterAuthorizationFailed | PolicyViolation))
+    }
+
+    pub(super) fn denial_of(&self, topic: usize) -> String {
+        not_authorized_message(self.cluster.options(), "write", &format!("topic:{}", self.topics[topic].name))
     }
 
     /// Fails the batches whose delivery timeout has passed.

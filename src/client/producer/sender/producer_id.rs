@@ -39,7 +39,7 @@ impl Sender {
                     route.queue.set_producer_id(identity);
                 }
             }
-            Err(error) if error.is_retriable() => {
+            Err(error) if error.is_retriable() || self.outlasts_refusal(error.code()) => {
                 self.outage.last_failure = Some(error.to_string());
                 let failures = failures + 1;
                 let request_at = now + self.rules.backoff.after(failures);

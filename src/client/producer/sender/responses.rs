@@ -11,7 +11,7 @@ use klamm_protocol::phrases::DISK_FULL;
 use klamm_types::{BrokerId, duration_of_ms};
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
-use super::super::error_codes::{Outcome, classify, is_being_restored, is_disk_full, is_stale_metadata};
+use super::super::error_codes::{Outcome, classify, is_disk_full, is_stale_metadata};
 use super::super::queue::Batch;
 use super::halt::Halt;
 use super::{Sender, Topic};
@@ -122,11 +122,11 @@ impl Sender {
         {
             return;
         }
-        // A transaction would time out, so its owner has to wait.
-        if self.outlasts_rejections()
-            && !self.rules.is_transactional
-            && let Some(why) = message.clone().filter(|why| is_being_restored(code, why))
-        {
+        if self.outlasts_refusal(Some(code)) {
+            let why = match code {
+                ErrorCode::TopicAuthorizationFailed => self.denial_of(self.routes[queue].topic),
+                _ => message.unwrap_or_else(|| code.message().to_owned()),
+            };
             return self.retry(queue, id, Outcome::Retry { maybe_written: false, why });
         }
         if is_stale_metadata(code) {

@@ -73,6 +73,9 @@ impl Sender {
                 self.check_leaders(index, &metadata);
             }
             Err(error) if error.is_retriable() => self.outage.last_failure = Some(error.to_string()),
+            Err(error) if self.outlasts_refusal(error.code()) => {
+                self.outage.last_failure = Some(self.denial_of(index));
+            }
             Err(error) => self.fail_waiting(|topic| topic == index, &DeliveryCause::Client(error)),
         }
     }

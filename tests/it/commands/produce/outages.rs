@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use klamm_config::STANDARD_AUTHORIZER;
 use nix::sys::signal::Signal::{SIGCONT, SIGKILL, SIGSTOP, SIGTERM};
 
 use super::{LogDir, words};
@@ -68,6 +69,31 @@ fn a_topic_that_an_open_pipe_names_in_an_outage_is_waited_for() {
     producer.line();
     producer.finish().succeeded();
     assert_eq!(dir.consume("t", "%v"), "2");
+}
+
+#[test]
+fn an_open_pipe_waits_for_a_permission_and_a_closed_one_does_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let authorizer = format!("authorizer.class.name={STANDARD_AUTHORIZER}");
+    let broker = Server::on(dir, &["--set", &authorizer, "--set", "allow.everyone.if.no.acl.found=true"]);
+    let acls = |line: &str| broker.run(&words(&format!("acls {line}"))).succeeded();
+    broker.run(&words("topics create t")).succeeded();
+    acls("allow ANONYMOUS describe topic:t");
+    let mut producer = produce(broker.address(), "-X metadata.max.age.ms=100");
+    producer.wait_for_log("without a limit");
+    acls("allow ANONYMOUS write topic:t");
+    producer.line();
+    // Now it may not even describe the topic.
+    acls("allow anna write topic:t");
+    acls("revoke ANONYMOUS --execute");
+    producer.write("second\n");
+    assert!(producer.wait_for_log("without a limit").contains("acls allow ANONYMOUS write topic:t"));
+    acls("allow ANONYMOUS read write topic:t");
+    producer.line();
+    acls("revoke ANONYMOUS write topic:t");
+    producer.write("third\n");
+    assert!(producer.finish().failed(1).contains("1 of 3 records"));
+    assert_eq!(broker.run(&words("consume t -e")).succeeded(), "first\nsecond\n");
 }
 
 #[test]
