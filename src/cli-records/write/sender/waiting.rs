@@ -166,9 +166,14 @@ impl Sender<'_> {
             }
         };
         let which = self.reporter.name_of_all(tags);
-        self.output.warn(format_args!(
-            "{which} may be stored twice: a request was repeated after an outage, and {why}"
-        ));
+        let message =
+            format!("{which} may be stored twice: a request was repeated after an outage, and {why}");
+        if cause == DuplicateCause::NoIdempotence {
+            // Whoever turns that off accepts duplicates.
+            self.output.warn(message);
+        } else {
+            self.output.error(message);
+        }
     }
 
     fn explain_silence(&self) -> String {
