@@ -91,6 +91,7 @@ impl<'a> Reading<'a> {
             content_message = examine_lines(name, text, format.syntax).filter(|_| position.sent_bytes == 0);
         }
         let mut parser = Parser::new(format.syntax, format.schema, true);
+        parser.continue_after(position.sent_lines, [file.head()?, &content.tail.window]);
         if let Some(layout) = &position.csv {
             parser.set_layout(layout.clone());
         } else if parser.lacks_header()

@@ -47,6 +47,16 @@ impl Joined {
         Some(count)
     }
 
+    pub fn matches_any_line(&self, mut input: &[u8]) -> bool {
+        while let Some(end) = self.lines.find(input) {
+            if self.start.is_match(&input[..end]) {
+                return true;
+            }
+            input = &input[end + self.lines.delimiter.needle().len()..];
+        }
+        !input.is_empty() && self.start.is_match(input)
+    }
+
     pub(super) fn take<'a>(&self, bytes: &'a [u8], is_last: bool) -> Take<'a> {
         let ending = self.lines.delimiter.needle();
         let (part, taken) = match self.find_end(bytes, is_last) {

@@ -252,6 +252,15 @@ impl<'a> Parser<'a> {
         self.report_unmatched(1, receiver);
     }
 
+    /// Continues an input after `lines`. They count as unmatched if `--record-start` fits nothing in these `samples` of it.
+    pub(crate) fn continue_after(&mut self, lines: u64, samples: [&[u8]; 2]) {
+        if let Splitter::Joined(joined) = &self.syntax.splitter
+            && !samples.iter().any(|sample| joined.matches_any_line(sample))
+        {
+            self.unmatched_lines = Some(usize::try_from(lines).unwrap_or(UNMATCHED_LINES_MAX));
+        }
+    }
+
     /// `record` is the input of one record, and `rest` is what follows it in the buffer.
     fn check_record_start(&mut self, (record, rest): (&[u8], &[u8]), receiver: &mut dyn Receiver) {
         let (Splitter::Joined(joined), Some(before)) = (&self.syntax.splitter, self.unmatched_lines) else {

@@ -142,6 +142,12 @@ fn a_pattern_that_fits_no_line_is_an_error_but_a_banner_is_not() {
     std::fs::write(&log, lines(300)).unwrap();
     let shipping = [&arguments[..], &["--resume", "--flush=0", log.path().to_str().unwrap()]].concat();
     assert!(dir.klamm(&shipping, b"").failed(1).contains("fits no line"));
+    std::fs::write(&log, lines(302)).unwrap();
+    assert!(dir.klamm(&shipping, b"").failed(1).contains("fits no line"));
+    for rest in ["E one\n", "E one\nthe late rest\nof its trace\n"] {
+        std::fs::write(&log, lines(302) + rest).unwrap();
+        dir.klamm(&shipping, b"").succeeded();
+    }
 }
 
 const INDENTED: &str = "{\n  \"a\": 1\n}\n";
