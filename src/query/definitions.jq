@@ -4,6 +4,10 @@ def toboolean:
   if isboolean then . elif . == "true" or . == "false" then . == "true"
   else error("cannot parse \(tojson) as a boolean") end;
 
+# jaq would log the input, which a program may be there to mask.
+def stderr_empty: empty;
+def stderr: .;
+
 def test($pattern; $flags): _test($pattern; $flags);
 def test($pattern): _test($pattern; null);
 def scan($pattern; $flags): _scan($pattern; "g" + $flags)[];

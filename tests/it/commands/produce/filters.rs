@@ -17,6 +17,13 @@ impl LogDir {
 }
 
 #[test]
+fn jq_logs_nothing_of_a_line() {
+    let program = "stderr | debug | stderr_empty, del(.password)";
+    let line = format!("{{\"password\":\"{SECRET}\"}}\n");
+    assert_eq!(LogDir::new().filter(&["t", "--jq", program], &line, 0), "");
+}
+
+#[test]
 fn the_topic_gets_what_consume_prints_with_the_same_flags() {
     let mut random = Random::new();
     // Enough for several blocks and threads.
