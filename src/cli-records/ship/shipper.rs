@@ -478,7 +478,7 @@ impl<'a> Shipper<'a> {
                 && position.csv.is_some()
                 && self.format.syntax.csv().is_some_and(|it| it.names.is_none() && it.skipped_lines == 0)
             {
-                self.report(new_header_warning(family, index, &positions.stored));
+                self.report(new_header_notice(family, index, &positions.stored));
             }
         }
         Ok(true)
@@ -622,20 +622,25 @@ impl<'a> Shipper<'a> {
 }
 
 /// A program that does not know of the rotation writes no header, so a row has been taken for one.
-fn new_header_warning(family: &FamilyLook, index: usize, stored: &Stored) -> Option<Notice> {
+fn new_header_notice(family: &FamilyLook, index: usize, stored: &Stored) -> Option<Notice> {
     let entry = &family.entries[index];
     let positions = &stored.families.get(&family.root)?.positions;
     let earlier = family.entries[..index].last().and_then(|earlier| positions.get(&earlier.id));
     let gone = || {
         positions.values().filter(|it| it.missing_since_ms.is_some()).max_by_key(|it| it.stamp.modified_ns)
     };
-    let is_alike =
-        earlier.or_else(gone)?.fingerprint.has_first_line_of(&positions.get(&entry.id)?.fingerprint);
-    (!is_alike).then(|| {
-        Notice::Warning(format!(
-            "{}: its first row is taken as the header, but differs from that of the file before it; each rotated file \
-             needs a header, so do not use copytruncate",
-            entry.file.path.display()
-        ))
-    })
+    let (earlier, new) = (earlier.or_else(gone)?, positions.get(&entry.id)?);
+    if earlier.fingerprint.has_first_line_of(&new.fingerprint) {
+        return None;
+    }
+    let text = format!(
+        "{}: its first row is taken as the header, but differs from that of the file before it; each rotated file \
+         needs a header, so do not use copytruncate",
+        entry.file.path.display()
+    );
+    match (&earlier.csv, &new.csv) {
+        (Some(earlier), Some(new)) if !earlier.shares_name_with(new) => Some(Notice::Failure(text)),
+        // The program may have added or renamed a column.
+        _ => Some(Notice::Warning(text)),
+    }
 }

@@ -67,6 +67,12 @@ pub(crate) struct Layout {
     types: Vec<ColumnType>,
 }
 
+impl Layout {
+    pub(crate) fn shares_name_with(&self, other: &Self) -> bool {
+        self.names.iter().any(|name| other.names.contains(name))
+    }
+}
+
 /// How the rows of one input become objects.
 #[derive(Clone)]
 struct Table<'a> {

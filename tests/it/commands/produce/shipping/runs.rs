@@ -397,5 +397,9 @@ fn lines_that_may_be_missing_or_misread_are_pointed_out() {
     assert!(site.ship_after(":", "a*", 1).contains("left out its first 2 bytes"));
     assert_eq!(warnings(r"printf 'h,i\nx,1\n' > c", "c --csv"), "");
     assert_eq!(warnings(r"mv c c.1; printf 'h,i\ny,2\n' > c", "c --csv"), "");
-    assert!(warnings(r"mv c.1 c.2; mv c c.1; printf 'z,a\nw,b\n' > c", "c --csv").contains("needs a header"));
+    assert!(
+        warnings(r"mv c.1 c.2; mv c c.1; printf 'h,i,j\nz,3,4\n' > c", "c --csv").contains("needs a header")
+    );
+    let without_header = r"mv c.2 c.3; mv c.1 c.2; mv c c.1; printf 'z,a\nw,b\n' > c";
+    assert!(site.ship_after(without_header, "c --csv", 1).contains("needs a header"));
 }
