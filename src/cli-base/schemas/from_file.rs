@@ -203,10 +203,13 @@ impl Attempt<'_> {
         let (message, payload) = (chosen.message()?, Payload::new(self.side, None, reading.data));
         let outcome = match choice {
             Choice::Exact => self.decoder.exact_message(message, payload),
-            Choice::Usual => self
-                .decoder
-                .message(message, payload)
-                .or_else(|error| self.decoder.message(message, payload.leniently()).map_err(|_| error)),
+            Choice::Usual => self.decoder.message(message, payload).or_else(|error| {
+                // A field of another type shows that this is another message, whose defaults would pass for data.
+                match self.decoder.message(message, payload.leniently()) {
+                    Ok(part) if !part.has_other_types => Ok(part),
+                    _ => Err(error),
+                }
+            }),
         };
         let mut part = outcome.map_err(|error| after_prefix(reading, error))?;
         part.type_name = Some(Arc::clone(&chosen.name));

@@ -59,6 +59,8 @@ pub(super) struct Part {
     /// Why the command's queries do not fit the type that it names.
     pub(super) query_mistake: Option<String>,
     pub(super) has_unknown_fields: bool,
+    /// Whether one of those is declared, but with another type.
+    pub(super) has_other_types: bool,
     /// The type URL of an `Any` that stays encoded.
     pub(super) unknown_type: Option<String>,
 }
@@ -253,6 +255,7 @@ impl PayloadDecoder {
         let text = |decoded: protobuf::record::Decoded| decoded.json.into_bytes();
         Ok(Part {
             has_unknown_fields: shown.has_unknown_fields,
+            has_other_types: shown.has_other_types,
             unknown_type: shown.unknown_type.clone(),
             json: text(shown),
             compared: compared.map(text),

@@ -40,6 +40,8 @@ pub struct Decoded {
     pub has_decimals: bool,
     /// Whether a message has fields that its type does not declare, or declares otherwise.
     pub has_unknown_fields: bool,
+    /// Whether one of those is declared with a type that no compatible version of the schema can have had.
+    pub has_other_types: bool,
     /// The type URL of an `Any` whose content stays encoded, because the schema lacks that type.
     pub unknown_type: Option<String>,
 }
@@ -70,6 +72,7 @@ fn decode_with(
         is_comparable: true,
         has_decimals: false,
         has_unknown_fields: false,
+        has_other_types: false,
         unknown_type: None,
     };
     decoder.message(id, &[bytes], 0).map_err(|error| {
@@ -81,6 +84,7 @@ fn decode_with(
         is_comparable: decoder.is_comparable && !decoder.has_decimals,
         has_decimals: decoder.has_decimals,
         has_unknown_fields: decoder.has_unknown_fields,
+        has_other_types: decoder.has_other_types,
         unknown_type: decoder.unknown_type,
     })
 }
@@ -117,6 +121,7 @@ struct Decoder<'a> {
     is_comparable: bool,
     has_decimals: bool,
     has_unknown_fields: bool,
+    has_other_types: bool,
     unknown_type: Option<String>,
 }
 
@@ -240,6 +245,7 @@ impl Decoder<'_> {
     ) -> Result<usize, ValueError> {
         self.enter(layout, depth)?;
         found.read(layout, parts, self.is_lenient)?;
+        self.has_other_types |= found.has_other_type;
         let count = found.printed_count(layout);
         self.spend(size_of_val(&found.known[..]) + count * MEMBER_BYTES)?;
         Ok(count)

@@ -17,6 +17,8 @@ pub(super) struct Found<'a> {
     /// Sorted by member.
     pub(super) known: SmallVec<[Occurrence<'a>; 24]>,
     pub(super) unknown: Vec<u8>,
+    /// Whether one of `unknown` is declared, but with another type.
+    pub(super) has_other_type: bool,
     /// The members with a string that is not UTF-8, sorted. All their occurrences are in `unknown`, to keep their order.
     hidden: Vec<usize>,
 }
@@ -45,6 +47,7 @@ impl<'a> Found<'a> {
                     !member.is_undefined() && (!is_lenient || (!self.is_hidden(*at) && fits(member, &raw)))
                 };
                 let Some(at) = layout.position(number).filter(is_known) else {
+                    self.has_other_type |= is_declared_otherwise(layout, number, &raw);
                     self.unknown.extend_from_slice(&before[..before.len() - rest.len()]);
                     continue;
                 };
@@ -167,6 +170,12 @@ fn with_invalid_text(layout: &Layout, parts: &[&[u8]]) -> Result<Vec<usize>, Val
     members.sort_unstable();
     members.dedup();
     Ok(members)
+}
+
+#[cold]
+fn is_declared_otherwise(layout: &Layout, number: i32, raw: &Raw<'_>) -> bool {
+    let member = layout.position(number).map(|at| &layout.members[at]);
+    member.is_some_and(|member| !member.is_undefined() && !fits(member, raw))
 }
 
 /// Whether the wire type is the member's, and an entry of a map has only a key and a value that JSON can show.

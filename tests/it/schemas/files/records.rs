@@ -97,7 +97,7 @@ fn a_misfit_fails_and_a_type_that_only_seems_to_fit_gets_one_warning() {
     }
     assert_eq!(on_terminal(&project, "tail t -e --schema order.proto").0, Some(1));
 
-    project.write("other.proto", "syntax = 'proto3'; message Other { string name = 1; }");
+    project.write("other.proto", "syntax = 'proto3'; message Other { int32 size = 1; }");
     project.store("u", &[Some(ANNA_PROTOBUF), Some(ANNA_PROTOBUF)]);
     let warning = "u: offset 0 has fields that Other does not declare; check '--message', or update the file";
     assert_eq!(project.run("consume u -e --schema other.proto").failed(0), format!("warning: {warning}\n"));
