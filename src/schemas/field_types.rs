@@ -4,6 +4,7 @@ use std::slice;
 
 use percent_encoding::percent_decode_str;
 
+use crate::avro::decode::is_variable_scale_decimal;
 use crate::avro::{self, Body, Schema, Shape, logical};
 use crate::exact::Json;
 use crate::json;
@@ -73,6 +74,10 @@ impl avro::Document {
             Shape::Array(_) | Shape::Map(_) => types.nested = true,
             Shape::Union(branches) => branches.iter().for_each(|branch| self.add_types(branch, types)),
             Shape::Named(at) => match self.types[*at].body {
+                Body::Record { .. } if is_variable_scale_decimal(&self.types[*at]) => {
+                    types.nested = true;
+                    types.add_numbers();
+                }
                 Body::Record { .. } => types.nested = true,
                 Body::Fixed { .. } if is_decimal(&self.types[*at].properties) => types.add_numbers(),
                 Body::Fixed { .. } | Body::Enum { .. } => types.string = true,

@@ -8,7 +8,7 @@ use foldhash::HashMap;
 use klamm_json::Decimal;
 use smallvec::SmallVec;
 
-use super::decode::is_big_decimal_encoding;
+use super::decode::{is_big_decimal_encoding, is_variable_scale_decimal};
 use super::logical::{self, Logical, Temporal};
 use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::budget::Budget;
@@ -353,6 +353,21 @@ impl<'a> Writer<'a> {
         Some(self.bytes.split_off(start))
     }
 
+    /// From the number that a query prints for it.
+    fn variable_scale_decimal(&mut self, fields: &[Field], number: &str) -> Result<(), String> {
+        let (unscaled, scale) = logical::big_decimal(number).ok_or("a decimal number")?;
+        self.budget.spend(unscaled.len());
+        self.changed(|| RESPELLED);
+        for field in fields {
+            if field.name == "scale" {
+                self.long(scale.into());
+            } else {
+                self.counted(&unscaled);
+            }
+        }
+        Ok(())
+    }
+
     fn fixed(&mut self, named: &Named, size: usize, value: JsonRef<'_>) -> Result<(), String> {
         let uuid = value
             .as_str()
@@ -502,6 +517,9 @@ impl<'a> Writer<'a> {
                 matches!(branch.logical, Some(Logical::Decimal(_) | Logical::BigDecimal))
             }
             (Shape::Named(at), _) => match &self.document.types[*at].body {
+                Body::Record { .. } if value.as_number().is_some() => {
+                    is_variable_scale_decimal(&self.document.types[*at])
+                }
                 Body::Record { .. } => value.is_object(),
                 Body::Enum { .. } => Self::symbol(&self.document.types[*at], value).is_some(),
                 Body::Fixed { .. } => matches!(value.token(), Token::String(_) | Token::Number(_)),
@@ -515,6 +533,9 @@ impl<'a> Writer<'a> {
         let written = match (&named.body, value.token()) {
             (Body::Record { fields, .. }, Token::Object { .. }) => {
                 return self.record(fields, value, location);
+            }
+            (Body::Record { fields, .. }, Token::Number(text)) if is_variable_scale_decimal(named) => {
+                self.variable_scale_decimal(fields, text)
             }
             (Body::Record { .. }, _) => Err(format!("an object ({})", named.name)),
             (Body::Enum { symbols, .. }, _) => {

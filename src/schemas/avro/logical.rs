@@ -111,7 +111,7 @@ pub(super) fn decimal_text(bytes: &[u8], scale: u32) -> String {
 }
 
 /// The unscaled value and the scale of a `big-decimal`, which keeps the digits as they are written.
-pub(super) fn big_decimal(text: &str) -> Option<(Vec<u8>, i32)> {
+pub(crate) fn big_decimal(text: &str) -> Option<(Vec<u8>, i32)> {
     Decimal::parse(text).filter(|_| text.len() <= DECIMAL_DIGITS_MAX)?;
     let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

@@ -50,6 +50,16 @@ fn erase_keeps_another_type_also_if_it_comes_first() {
 }
 
 #[test]
+fn a_record_with_a_field_of_another_type_does_not_fit() {
+    let line = b"\x0a\x04book";
+    let project = with_events(&[("t", &[b"\x08\x04", line])]);
+    let counted = project.run(&format!("count t {PAID} --mean .netSum"));
+    assert!(counted.failed(1).contains("wire type") && counted.out == "1\t4\n", "{counted:?}");
+    project.run(&format!("erase t {PAID} --where '.netSum < 10' --execute")).failed(1);
+    assert!(project.run("consume t -e").succeeded().contains("book"));
+}
+
+#[test]
 fn what_only_a_registry_could_tell_gets_one_warning() {
     let project = with_events(&[
         ("reordered", &[SECOND_TYPE, SECOND_TYPE]),
@@ -116,6 +126,13 @@ fn a_decimal_is_a_number_in_every_query_and_cell() {
             ("count --by '.p > 100'", "false\t2\ntrue\t1\n"),
         ] {
             assert_eq!(run(command), expected, "{file}: {command}");
+        }
+        for (output, input) in [("--jq .", ""), ("--csv", "--csv")] {
+            let copy = format!("{topic}-copy{}", input.len());
+            let printed = run(&format!("consume -e {output}"));
+            project.pipe(printed, &format!("produce {copy} {schema} {input}")).succeeded();
+            let copied = project.run(&format!("consume {copy} -e {schema}")).succeeded();
+            assert_eq!(copied, run("consume -e"), "{file}: {output}");
         }
         let is_string = file == "fixed.avsc";
         assert!(run("consume -c 1 --where '.p > 0'").starts_with(if is_string {

@@ -121,7 +121,7 @@ pub(crate) fn without_exponent(number: String) -> String {
     }
 }
 
-fn is_variable_scale_decimal(named: &Named) -> bool {
+pub(crate) fn is_variable_scale_decimal(named: &Named) -> bool {
     let Body::Record { fields, .. } = &named.body else { return false };
     let has = |name: &str, shape: Shape| fields.iter().any(|it| it.name == name && it.schema.shape == shape);
     fields.len() == 2

@@ -9,7 +9,7 @@ use super::scalar::{base64_bytes, expected, write_scalar};
 use super::well_known::{self, Fields};
 use super::wire::Writer;
 use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
-use crate::exact::{JsonRef, Token};
+use crate::exact::{JsonRef, Tape, Token};
 use crate::protobuf::layout::{Layout, Member, Special};
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::Type;
@@ -52,6 +52,10 @@ impl Encoder<'_> {
         {
             self.out.0.extend_from_slice(&bytes);
             return Ok(());
+        }
+        if let Some(fields) = well_known::decimal_fields(layout, value) {
+            let fields = Tape::parse(fields.as_bytes(), 1)?;
+            return self.members(id, fields.root().members(), depth);
         }
         match (layout.special, value.token()) {
             (Some(Special::Any), _) if let Some(url) = value.get(TYPE) => self.any(url, value, depth),

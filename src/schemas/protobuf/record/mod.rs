@@ -54,7 +54,9 @@ impl Message<'_> {
             (Type::Bool, _) | (_, Some("BoolValue")) => FieldTypes { boolean: true, ..unset },
             (_, Some("StringValue" | "BytesValue")) => FieldTypes { string: true, ..unset },
             (Type::Message | Type::Group, _) => {
-                FieldTypes { nested: true, number: well_known.is_some(), ..unset }
+                let is_decimal =
+                    member.target.is_some_and(|id| well_known::has_scale(self.symbols.layout(id)));
+                FieldTypes { nested: true, number: well_known.is_some() || is_decimal, ..unset }
             }
             _ => FieldTypes { number: true, ..unset },
         })

@@ -7,11 +7,12 @@ use num_bigint::BigInt;
 use prost_types::{Duration, Timestamp};
 
 use super::ValueError;
-use super::scalar::{base64_bytes, expected};
+use super::scalar::{base64_bytes, expected, print_base64};
 use crate::VALUE_DEPTH_MAX;
 use crate::avro::decode::without_exponent;
+use crate::avro::logical::big_decimal;
 use crate::exact::{Json, JsonRef, Tape, Token};
-use crate::protobuf::layout::Special;
+use crate::protobuf::layout::{Layout, Special};
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::camel_case;
 
@@ -196,4 +197,23 @@ pub(super) fn decimal_json(object: &str) -> Option<String> {
     let bytes = base64_bytes(value).ok().filter(|bytes| bytes.len() <= DECIMAL_BYTES_MAX)?;
     let exponent = -i64::from(scale.as_number()?.parse::<i32>().ok()?);
     Some(without_exponent(format!("{}e{exponent}", BigInt::from_signed_bytes_be(&bytes))))
+}
+
+/// Whether it is a decimal that queries see as a number.
+pub(super) fn has_scale(layout: &Layout) -> bool {
+    layout.decimal.is_some() && layout.by_name.contains_key("scale")
+}
+
+/// The reverse of [`decimal_json`]. `None` if `value` is no decimal in that form.
+pub(super) fn decimal_fields(layout: &Layout, value: JsonRef<'_>) -> Option<String> {
+    if has_scale(layout) {
+        let (unscaled, scale) = big_decimal(value.as_number()?)?;
+        let mut bytes = String::new();
+        print_base64(&unscaled, &mut bytes);
+        return Some(format!("{{\"value\":{bytes},\"scale\":{scale}}}"));
+    }
+    if layout.decimal.is_none() || value.count() != 1 {
+        return None;
+    }
+    Some(format!("{{\"value\":\"{}\"}}", value.get("value")?.as_number()?))
 }

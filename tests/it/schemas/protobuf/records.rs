@@ -185,6 +185,7 @@ fn filters_see_decimals_as_numbers() {
         decode_as(&document, &bytes, Form::Numbers).unwrap(),
         r#"{"a":-5.00,"b":{"value":2.50},"c":NaN}"#
     );
+    assert_eq!(encode(&document, r#"{"a":-5.00,"b":{"value":2.50},"c":"NaN"}"#).unwrap(), bytes);
 }
 
 #[test]
