@@ -126,7 +126,7 @@ struct Mixing {
     comparisons: u32,
     /// Whether it has ordered or computed with something else than a number, where a number was probably meant.
     lacks_number: bool,
-    /// The first, outside of `try` and `?`.
+    /// The first. It raises no error, so `try` and `?` do not catch it.
     misorder: Option<Misorder>,
 }
 
@@ -238,7 +238,7 @@ pub struct Query {
     was_long: Arc<AtomicBool>,
     /// The variable that is the whole query.
     only_variable: Option<Variable>,
-    tests_assignment: bool,
+    mistake_as_condition: Option<&'static str>,
     has_empty_search: bool,
     lines: Option<LineFormat>,
     keeps_bytes: bool,
@@ -281,8 +281,12 @@ impl Query {
     fn compile_here(text: &str, part: fn(Term<'_>) -> Term<'_>) -> Result<Self, String> {
         let mut term = part(compile::parse(text)?);
         mistakes::check(&mut term)?;
+        Self::analyzed(text, term)
+    }
+
+    fn analyzed(text: &str, mut term: Term<'_>) -> Result<Self, String> {
         Ok(Self {
-            tests_assignment: mistakes::tests_assignment(&term),
+            mistake_as_condition: mistakes::check_condition(&term).err(),
             has_empty_search: mistakes::has_empty_search(&mut term),
             field_paths: field_paths::of(&term).into(),
             needed_strings: Arc::new(NeededStrings::of(&term)),
@@ -316,7 +320,7 @@ impl Query {
             needs_string: false,
             was_long: Arc::default(),
             only_variable,
-            tests_assignment: false,
+            mistake_as_condition: None,
             has_empty_search: false,
             lines: None,
             keeps_bytes: false,
@@ -453,9 +457,12 @@ impl Query {
         if self.lines.is_some() { &[] } else { &self.field_paths }
     }
 
-    /// Whether the query, as a condition, has `=` where `==` was probably meant.
-    pub fn tests_assignment(&self) -> bool {
-        self.tests_assignment
+    /// For a query that is or may be meant as a condition. Fails if it would always be true, as with `=` in place of `==`.
+    pub fn checked_as_condition(self) -> Result<Self, String> {
+        match self.mistake_as_condition {
+            Some(why) => Err(why.to_owned()),
+            None => Ok(self),
+        }
     }
 
     /// Whether the query searches for an empty text, which every text has.

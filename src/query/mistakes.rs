@@ -3,27 +3,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaq_core::load::parse::{self, BinaryOp};
+use jaq_core::ops::Cmp;
 use jaq_json::{Val, read};
 use regex_syntax::hir::{Hir, HirKind};
 
 use crate::patterns::Pattern;
-use crate::syntax::{Term, children, constant_string};
+use crate::syntax::{Term, between_commas, children, constant_string};
 
 /// Constants are evaluated by recursion.
 const CONSTANT_DEPTH_MAX: usize = 16;
 
-/// Fails if a part of the query would fail on every value that reaches it.
+const ASSIGNMENT: &str = "'=' assigns, which is always true; '==' compares";
+const LONE_LITERAL: &str =
+    "a string or a number by itself is always true; compare with each one, or write '.FIELD | IN(1, 2)'";
+const COMPARED_DEFAULT: &str =
+    "only the default after '//' is compared; add parentheses, as in '(.FIELD // 0) > 100'";
+
+/// Fails if a part of the query would fail on every value that reaches it, or has a test that cannot mean what it says.
 pub(crate) fn check(query: &mut Term<'_>) -> Result<(), String> {
     let mut redefined = BTreeSet::new();
+    // The query's own variables can have the names of the record's.
+    let mut has_own_variables = false;
     let mut open = vec![query];
     while let Some(term) = open.pop() {
         match &*term {
             Term::Def(definitions, _) => {
+                has_own_variables = true;
                 for definition in definitions {
                     redefined.insert(definition.name);
                     redefined.extend(&definition.args);
                 }
             }
+            Term::BinOp(_, BinaryOp::Pipe(Some(_)), _) | Term::Fold(..) => has_own_variables = true,
             Term::Call(name, arguments) if !redefined.contains(name) => check_call(name, arguments)?,
             // A shell has removed the quotes. Other words are not defined, which the compiler reports.
             Term::BinOp(left, BinaryOp::Cmp(_), right)
@@ -31,11 +42,88 @@ pub(crate) fn check(query: &mut Term<'_>) -> Result<(), String> {
             {
                 return Err("error without quotes raises an error; the string is \"error\"".to_owned());
             }
-            _ => {}
+            Term::BinOp(left, BinaryOp::Cmp(Cmp::Eq | Cmp::Ne), right) if !has_own_variables => {
+                check_variable(left, right)?;
+                check_variable(right, left)?;
+            }
+            other => check_operands(other)?,
         }
         open.extend(children(term));
     }
     Ok(())
+}
+
+/// Checks the conditions of `if`, `and`, `or` and `not`, and the default of `//`.
+fn check_operands(term: &Term<'_>) -> Result<(), &'static str> {
+    match term {
+        Term::IfThenElse(branches, _) => branches.iter().try_for_each(|(it, _)| check_condition(it)),
+        Term::BinOp(left, BinaryOp::And | BinaryOp::Or, right) => {
+            if is_literal(left) || is_literal(right) {
+                return Err(LONE_LITERAL);
+            }
+            check_condition(left)?;
+            check_condition(right)
+        }
+        Term::BinOp(left, BinaryOp::Pipe(None), right) if matches!(**right, Term::Call("not", _)) => {
+            check_condition(left)
+        }
+        Term::BinOp(_, BinaryOp::Alt, default) if begins_by_comparing_literal(default) => {
+            Err(COMPARED_DEFAULT)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Fails if a term whose results are taken for true or false is always true by mistake.
+pub(crate) fn check_condition(condition: &Term<'_>) -> Result<(), &'static str> {
+    let mut open = vec![condition];
+    while let Some(term) = open.pop() {
+        match term {
+            Term::BinOp(_, BinaryOp::Assign, _) => return Err(ASSIGNMENT),
+            Term::BinOp(_, BinaryOp::Comma, _) => {
+                let results = between_commas(term);
+                if let [Term::BinOp(_, BinaryOp::Cmp(_), _), next, ..] = results[..]
+                    && is_literal(next)
+                {
+                    return Err(LONE_LITERAL);
+                }
+                open.extend(results);
+            }
+            Term::BinOp(left, BinaryOp::Alt, right) => open.extend([&**left, &**right]),
+            Term::BinOp(_, BinaryOp::Pipe(_), last) | Term::TryCatch(last, _) => open.push(last),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn is_literal(term: &Term<'_>) -> bool {
+    matches!(term, Term::Num(_)) || constant_string(term).is_some()
+}
+
+fn begins_by_comparing_literal(mut term: &Term<'_>) -> bool {
+    while let Term::BinOp(left, BinaryOp::And | BinaryOp::Or, _) = term {
+        term = left;
+    }
+    matches!(term, Term::BinOp(left, BinaryOp::Cmp(_), _) if is_literal(left))
+}
+
+/// Fails if `variable` is one of the record's, and never has the type of `literal`.
+fn check_variable(variable: &Term<'_>, literal: &Term<'_>) -> Result<(), String> {
+    let name = match variable {
+        Term::Var(name) => *name,
+        Term::Path(start, _) if matches!(**start, Term::Var("$headers")) => "a header",
+        _ => return Ok(()),
+    };
+    match (name, literal) {
+        ("$key" | "$topic" | "a header", Term::Num(number)) => {
+            Err(format!("{name} is a string, and never equals a number; write \"{number}\""))
+        }
+        ("$partition" | "$offset" | "$timestamp" | "$size" | "$producer", Term::Str(..)) => {
+            Err(format!("{name} is a number, and never equals a string; omit the quotes"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn is_error(term: &Term<'_>) -> bool {
@@ -44,9 +132,7 @@ fn is_error(term: &Term<'_>) -> bool {
 
 fn check_call(name: &str, arguments: &[Term<'_>]) -> Result<(), String> {
     match (name, arguments) {
-        ("select", [condition]) if tests_assignment(condition) => {
-            Err("'=' assigns, which is always true in select; '==' compares".to_owned())
-        }
+        ("select" | "any" | "all", [.., condition]) => Ok(check_condition(condition)?),
         ("test" | "match" | "capture" | "scan" | "splits", [source]) | ("sub" | "gsub", [source, _]) => {
             check_pattern(name, source, None)
         }
@@ -105,26 +191,6 @@ fn constant(term: &Term<'_>, depth_max: usize) -> Option<Val> {
         },
         _ => None,
     }
-}
-
-/// Whether the query takes the result of `=` for true or false, where `==` was probably meant.
-pub(crate) fn tests_assignment(query: &Term<'_>) -> bool {
-    let mut open = vec![query];
-    while let Some(term) = open.pop() {
-        match term {
-            Term::BinOp(_, BinaryOp::Assign, _) => return true,
-            Term::BinOp(left, BinaryOp::And | BinaryOp::Or | BinaryOp::Comma | BinaryOp::Alt, right) => {
-                open.extend([&**left, &**right]);
-            }
-            Term::BinOp(left, BinaryOp::Pipe(_), right) => {
-                open.push(if matches!(**right, Term::Call("not", _)) { left } else { right });
-            }
-            Term::Call("select" | "any" | "all", arguments) => open.extend(arguments.last()),
-            Term::IfThenElse(branches, _) => open.extend(branches.iter().map(|(condition, _)| condition)),
-            _ => {}
-        }
-    }
-    false
 }
 
 /// Whether a pattern matches any word without looking for a character, as `(?i)$X`, `a|$X` and `.*$X.*` do if X is not

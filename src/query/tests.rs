@@ -43,13 +43,13 @@ fn verdict(query: &str, value: &str) -> Result<Verdict, QueryError> {
 }
 
 #[test]
-fn ordering_another_type_against_a_number_is_noticed_unless_it_is_tried() {
+fn ordering_another_type_against_a_number_is_noticed_also_within_try() {
     for (query, expected) in [
         (".text > 1", Some(Misorder::String)),
         ("1 <= .list", Some(Misorder::Array)),
         ("any(.[]; objects < 1)", Some(Misorder::Object)),
         ("try error catch .text > 1", Some(Misorder::String)),
-        ("(.text > 1)?", None),
+        ("(.text > 1)?", Some(Misorder::String)),
         (".text == 1 or .missing > 1 or .text > \"1\"", None),
         ("(.text | tonumber) > 1", None),
     ] {
@@ -139,14 +139,38 @@ fn a_query_that_can_never_run_is_rejected() {
 }
 
 #[test]
-fn an_assignment_is_noticed_where_it_is_taken_for_a_test() {
-    let notices = |query| Query::compile(query).unwrap().tests_assignment();
-    for mistake in [".a = 1", ".b and (.a = 1)", ".b | any(.a = 1)", "(.a = 1) | not", "if .a = 1 then 1 end"]
-    {
-        assert!(notices(mistake), "{mistake}");
+fn a_test_that_cannot_mean_what_it_says_is_refused() {
+    let as_condition = |query| Query::compile(query).and_then(Query::checked_as_condition);
+    for mistake in [".a = 1", "(.a = 1)?", ".b | .a = 1", ".a == 1, 2, 3"] {
+        assert!(Query::compile(mistake).is_ok() && as_condition(mistake).is_err(), "{mistake}");
     }
-    for meant in [".a == 1", ".a = 1 | .a == .b", "(.a = 1) == .b"] {
-        assert!(!notices(meant), "{meant}");
+    for (mistake, word) in [
+        (".b and (.a = 1)", "assigns"),
+        (".b | any(.a = 1)", "assigns"),
+        ("(.a = 1) | not", "assigns"),
+        ("{b: (if .a = 1 then 1 end)}", "assigns"),
+        (".a == 1 or 2", "by itself"),
+        (r#".a == ("x" or "y")"#, "by itself"),
+        ("select(.a == 1, 2)", "by itself"),
+        (".a // 0 > 100", "parentheses"),
+        (r#".a // "x" == "y" and .b"#, "parentheses"),
+        ("$key == 5", "write \"5\""),
+        ("5 != $headers.n", "write \"5\""),
+        (r#"$partition == "0""#, "omit the quotes"),
+    ] {
+        let message = Query::compile(mistake).unwrap_err();
+        assert!(message.contains(word), "{mistake}: {message}");
+    }
+    for meant in [
+        ".a == 1",
+        ".a = 1 | .a == .b",
+        "(.a = 1) == .b",
+        ".a == (1, 2) or true",
+        "(.a // 0) > 100",
+        ".a // .b > 100",
+        "any(keys[] as $key | $key == 0; .)",
+    ] {
+        assert!(as_condition(meant).is_ok(), "{meant}");
     }
 }
 

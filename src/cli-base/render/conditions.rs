@@ -112,15 +112,11 @@ impl Conditions {
     pub fn compile(texts: &[String], lines: Option<&LineFormat>) -> anyhow::Result<Self> {
         let mut queries = Vec::new();
         for text in texts {
-            let query = Query::compile_for(text, lines).map_err(|why| {
-                let tip = tip_for_bare_word(text, &why).unwrap_or_default();
-                usage(format!("'--where {text}': {why}{tip}"))
-            })?;
-            if query.tests_assignment() {
-                return Err(usage(format!(
-                    "'--where {text}': '=' assigns, which is always true; '==' compares"
-                )));
-            }
+            let query =
+                Query::compile_for(text, lines).and_then(Query::checked_as_condition).map_err(|why| {
+                    let tip = tip_for_bare_word(text, &why).unwrap_or_default();
+                    usage(format!("'--where {text}': {why}{tip}"))
+                })?;
             queries.push(query);
         }
         let search = StringSearch::of_conditions(&queries);

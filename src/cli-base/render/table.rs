@@ -88,7 +88,8 @@ impl CsvTable {
                 None if name.contains('.') => (field_expression(name), name.as_str()),
                 None => (None, name.as_str()),
             };
-            let query = expression.map(|text| Query::compile_for(&text, lines)).transpose();
+            let query =
+                expression.map(|text| Query::compile_for(&text, lines)?.checked_as_condition()).transpose();
             let query = query.map_err(|why| usage(format!("'--columns': {name}: {why}")))?;
             let name = title;
             if table.columns.iter().any(|column| column.name == name) {

@@ -214,11 +214,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
     let times = args.times.parse(output)?;
     let lines = args.filters.lines.format()?;
-    let by = args
-        .by
-        .iter()
-        .map(|text| compile_field("--by", text, lines.as_ref()))
-        .collect::<anyhow::Result<Vec<_>>>()?;
+    let mut by = Vec::new();
+    for text in &args.by {
+        let query = compile_field("--by", text, lines.as_ref())?;
+        by.push(query.checked_as_condition().map_err(|why| usage(format!("'--by {text}': {why}")))?);
+    }
     let (measures, columns) = measures(args, lines.as_ref())?;
     let has_fields = !(by.is_empty() && measures.is_empty());
     let setup = Setup {

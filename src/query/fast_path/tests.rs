@@ -209,9 +209,14 @@ fn fill(form: &str, left: &str, right: &str) -> String {
     WORDS.replace_all(form, term).into_owned()
 }
 
+/// Generated queries have what would be refused as a mistake, such as `.a or 1`.
+fn unchecked(text: &str) -> Query {
+    Query::analyzed(text, crate::compile::parse(text).unwrap()).unwrap()
+}
+
 /// A definition hides the query from all that is done for speed, except the replacement of constants.
 fn general(text: &str) -> Query {
-    let query = Query::compile(&format!("def query: {text}; query")).unwrap();
+    let query = unchecked(&format!("def query: {text}; query"));
     assert!(query.fast_path.is_none() && query.program.is_none() && query.selection.is_none());
     Query { text: text.to_owned(), ..query }
 }
@@ -303,7 +308,7 @@ proptest! {
 }
 
 fn compare_conditions(text: &str, values: &[Vec<u8>]) -> Result<(), TestCaseError> {
-    let fast = Query::compile(text).unwrap();
+    let fast = unchecked(text);
     let search = StringSearch::of_conditions(std::slice::from_ref(&fast));
     let plain = general(text);
     for value in values {
@@ -323,7 +328,7 @@ fn compare_conditions(text: &str, values: &[Vec<u8>]) -> Result<(), TestCaseErro
 
 fn compare_programs(text: &str, key: Option<&[u8]>, values: &[Vec<u8>]) -> Result<(), TestCaseError> {
     static NEIGHBOR: LazyLock<Query> = LazyLock::new(|| Query::compile(".b").unwrap());
-    let fast = Query::compile(text).unwrap();
+    let fast = unchecked(text);
     let shared = SharedScan::of([&*NEIGHBOR, &fast]);
     let plain = general(text);
     for value in values {

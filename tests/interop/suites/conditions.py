@@ -88,7 +88,10 @@ def value(draw: random.Random, depth: int) -> str:
 
 
 def condition(draw: random.Random, depth: int) -> str:
-    return fill(draw, draw.choice(COMBINATIONS if depth > 1 and draw.random() < 0.4 else TESTS), depth)
+    form = draw.choice(COMBINATIONS if depth > 1 and draw.random() < 0.4 else TESTS)
+    text = fill(draw, form, depth)
+    # A literal beside another condition would be refused as a mistake.
+    return f"{text} | ." if form == "V" and text not in PATHS else text
 
 
 def spelled(draw: random.Random, given: Any) -> str:

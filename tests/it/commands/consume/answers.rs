@@ -174,9 +174,20 @@ fn ordering_another_type_against_a_number_fails_in_every_flag() {
             );
         }
         assert_eq!(target.run(&["count", topic, "--where", "(.n | tonumber?) > 100"]).succeeded(), "1\n");
-        target.run(&["count", topic, "--where", "(.n > 100)?"]).succeeded();
+        target.run(&["count", topic, "--where", "(.n > 100)?"]).failed(1);
         let erased = target.run(&["erase", topic, "--where", ".n > 100"]);
         assert!(erased.code == Some(1) && erased.out.contains("offset 2 (kept"), "{erased:?}");
+    }
+}
+
+#[test]
+fn an_assignment_is_no_group_or_column() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "{}\n");
+    for command in [&["count", "t", "--by"][..], &["consume", "t", "-e", "--columns"]] {
+        let output = target.run(&[command, &[".level = 1"]].concat());
+        assert!(output.failed(2).contains("'==' compares"), "{output:?}");
     }
 }
 
