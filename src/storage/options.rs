@@ -50,7 +50,7 @@ pub struct LogOptions {
     pub compact: bool,
     /// The retention of a tiered log is decided by its leader, with the tier.
     pub tiering: Tiering,
-    /// As of the log's opening, or the last change of its settings. What follows from it is in [`Situation`].
+    /// What follows from it is in [`Situation`].
     pub assignment: Assignment,
     /// Whether recovery copies the bytes that it cuts into `.kept` files.
     pub saves_cut_bytes: bool,

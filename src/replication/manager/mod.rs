@@ -326,7 +326,8 @@ impl Partitions {
                 warn_of_ignored_configs(known.map(|_| &*before.image), &image, &topic.name);
             }
             let role_changed = known.is_some_and(|known| known.mirror_state() != topic.mirror_state());
-            if known.is_some() && (all_settings_changed || own_changed || role_changed) {
+            let was_reassigned = known.is_some_and(|known| assignments_differ(known, topic));
+            if known.is_some() && (all_settings_changed || own_changed || role_changed || was_reassigned) {
                 self.set_config(&image, &config, topic);
             }
         }
@@ -568,6 +569,11 @@ fn warn_of_ignored_configs(before: Option<&Image>, image: &Image, topic: &TopicN
     for setting in TopicConfig::ignored_settings(&own(image)).filter(|setting| !known.contains(setting)) {
         warn!(%topic, "{setting}");
     }
+}
+
+fn assignments_differ(before: &Arc<TopicImage>, after: &Arc<TopicImage>) -> bool {
+    let mut pairs = before.partitions.values().zip(after.partitions.values());
+    !Arc::ptr_eq(before, after) && pairs.any(|(before, after)| before.assignment() != after.assignment())
 }
 
 fn settings_differ(before: &Image, after: &Image, topic: &TopicName) -> bool {

@@ -28,7 +28,7 @@ impl Log {
         Ok(())
     }
 
-    /// Whether other brokers have the partition too, or had it. Unlike `LogOptions::assignment`, this follows a reassignment at once.
+    /// Whether other brokers have the partition too, or had it.
     pub(super) fn is_replica(&self) -> bool {
         self.gap_checkpoint.is_some()
     }
