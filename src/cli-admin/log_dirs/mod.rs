@@ -2,7 +2,7 @@
 
 mod relocate;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
@@ -11,6 +11,7 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{expand, expand_in_cluster};
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::LogDir;
+use klamm_client::{Cluster, Topics};
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 use serde_json::json;
 
@@ -97,7 +98,7 @@ async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
     };
     let brokers: Vec<BrokerId> = match args.broker.as_slice() {
-        [] => cluster.latest().brokers.keys().copied().collect(),
+        [] => running_brokers(&cluster, &args.topics, output).await?,
         brokers => brokers.iter().copied().map(BrokerId).collect(),
     };
     let mut dirs = Vec::new();
@@ -112,6 +113,27 @@ async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let exit = print(args, &dirs, output)?;
     Ok(if failed { Exit::Failed } else { exit })
+}
+
+/// Reports the brokers that are down, if they have a replica of `topics`.
+async fn running_brokers(
+    cluster: &Cluster,
+    topics: &[TopicSelector],
+    output: &mut Output,
+) -> anyhow::Result<Vec<BrokerId>> {
+    let metadata = cluster.metadata(Topics::All).await?;
+    let mut with_replicas = BTreeSet::<BrokerId>::new();
+    for (name, topic) in &metadata.topics {
+        for partition in topic.partitions.iter().filter(|it| selector::selects(topics, name, it.partition)) {
+            with_replicas.extend(&partition.replicas);
+        }
+    }
+    for broker in with_replicas.iter().filter(|broker| !metadata.brokers.contains_key(*broker)) {
+        output.error(format_args!(
+            "broker {broker} is down, so its replicas are left out; --broker selects others"
+        ));
+    }
+    Ok(metadata.brokers.keys().copied().collect())
 }
 
 /// An offline directory fails the command.

@@ -236,3 +236,27 @@ async fn a_move_from_a_silent_broker_ends_at_an_unclean_election_and_that_broker
     nodes.signal(silent, Signal::SIGCONT);
     nodes.until_logged(silent, "the partition has moved to other brokers: stray partition renamed to").await;
 }
+
+#[tokio::test]
+async fn log_dirs_fails_if_it_leaves_out_the_replicas_of_a_stopped_broker() {
+    let mut nodes = Nodes::start();
+    klamm(&nodes, "topics create t --replica-assignment 1:2,2:3", "").succeeded();
+    nodes.stop(2);
+    eventually_blocking("broker 3 is missed", || {
+        let listed = klamm(&nodes, "log-dirs", "");
+        listed.code == Some(1) && listed.err.contains("broker 3 is down") && listed.out.lines().count() == 3
+    });
+    eventually_blocking("the others are listed", || klamm(&nodes, "log-dirs t:0", "").code == Some(0));
+}
+
+#[test]
+fn a_log_learns_at_once_that_it_is_no_longer_the_only_replica() {
+    let nodes = Nodes::start_with(&["--set", "transaction.state.log.num.partitions=1"]);
+    klamm(&nodes, "topics create t --replica-assignment 1 --config flush.messages=1", "").succeeded();
+    klamm(&nodes, "produce t --transactional-id a", "record\n").succeeded();
+    // Only an only replica has this file.
+    let file = nodes.dir(0).join("t-0").join(klamm_storage::log_files::SYNCED_MARKERS_FILE);
+    assert!(file.exists());
+    klamm(&nodes, "reassign run t:0=1,2", "").succeeded();
+    eventually_blocking("the file is removed", || !file.exists());
+}
