@@ -191,6 +191,12 @@ async fn explain(
         output.error(format_args!(
             "{partition} cannot move to {directory}: broker {broker} has cordoned it (cordoned.log.dirs)"
         ));
+    } else if error.code() == Some(ErrorCode::KafkaStorageError) {
+        // The response has no message.
+        output.error(format_args!(
+            "{partition} cannot move to {directory}: that disk or its quota lacks space or inodes, or a log directory is \
+            offline; the log of broker {broker} says which"
+        ));
     } else {
         output.error(error);
     }

@@ -121,6 +121,19 @@ fn a_move_that_a_quota_refuses_is_canceled() {
 }
 
 #[test]
+fn a_move_to_a_disk_without_inodes_names_them() {
+    let steps = [
+        Step::Mount { mib: 8, second_mib: Some(8), segment_mib: 4, limit: Limit::SizeAndInodes },
+        Step::Serve,
+        Step::Produce { topic: Topic::Plain, mib: 1 },
+        Step::Move(Topic::Plain),
+        Step::TakeInodes,
+        Step::Move(Topic::Plain),
+    ];
+    assert_passes_with(&steps, &[Effect::MoveCanceled]);
+}
+
+#[test]
 fn a_new_log_without_inodes_is_no_loss_and_lets_topics_be_deleted() {
     for limit in [Limit::SizeAndInodes, Limit::QuotaAndInodes] {
         let steps = [
