@@ -27,6 +27,10 @@ const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id an
                            hand; other nodes' meta.properties have the cluster's id too";
 const COPY_AGAIN: &str =
     "the checkpoints are missing too, as in an incomplete copy: copy the log directory again";
+const NOT_CREATED: &str = "the node had not created this partition when it stopped, as on a full disk";
+/// After a crash, the checkpoints may be older than a log.
+const NOT_LISTED: &str =
+    "no folder or checkpoint shows that the node had created this partition yet, as on a full disk";
 const UNIQUE_ID: &str =
     "each directory has an id of its own: write by hand the one that its broker is registered with";
 
@@ -408,7 +412,6 @@ impl<'a> CrossCheck<'a> {
         const LOST: &str = "name a copy with --from before the next start, which refuses to begin or creates an empty folder";
         const COPY: &str =
             "the next start creates it, and fetches the records if another replica is the leader";
-        const CREATE: &str = "the next start that has room creates it";
         let Some(known) = self.known else { return };
         let locations = self.node.locations();
         let claimed = self.node.claimed();
@@ -433,11 +436,11 @@ impl<'a> CrossCheck<'a> {
             };
             let path = one.path().join(partition.to_string());
             let was_made = one.has_had(&missing);
-            if !was_made && one.info.state() == State::Clean && !one.emptied.contains(&path) {
-                let what = "the node had not created this partition when it stopped, as on a full disk";
+            if !was_made && !one.lists(partition) && !one.emptied.contains(&path) {
+                let what = if one.info.state() == State::Clean { NOT_CREATED } else { NOT_LISTED };
                 self.push(
                     one,
-                    Finding::damage(path, what, Remedy::Manual(CREATE)).with_severity(Severity::Note),
+                    Finding::damage(path, what, Remedy::FixedAtStartup).with_severity(Severity::Note),
                 );
                 continue;
             }

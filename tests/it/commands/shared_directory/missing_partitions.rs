@@ -93,6 +93,18 @@ fn kill_while_creating_b(dir: &Dir, lines: &[&str]) {
 }
 
 #[test]
+fn partitions_that_were_not_yet_created_at_a_kill_get_one_note() {
+    let dir = Dir::new();
+    kill_while_creating_b(&dir, &["topics create b -p 2"]);
+    fs::remove_dir_all(dir.path.join("b-1")).unwrap();
+    let said = verify(&dir).succeeded();
+    assert!(
+        said.matches("had created this partition yet").count() == 1 && !said.contains("--from"),
+        "{said}"
+    );
+}
+
+#[test]
 fn a_kill_while_a_topic_is_created_leaves_no_damage() {
     let first = (Dir::new(), &["topics create b"][..]);
     let again = (two_topics(), &["topics delete b --execute", "topics create b"][..]);
