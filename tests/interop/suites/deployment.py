@@ -210,15 +210,16 @@ def a_purge_leaves_only_a_mount_point(machine: Machine) -> None:
     expect("what is left", machine.run("find /etc/systemd /var/lib/systemd -name '*klamm*'; ls -A /var/lib/klamm"), "")
 
 
-def three_hosts_form_a_cluster(machine: Machine) -> None:
+def three_hosts(machine: Machine) -> list[Host]:
+    return [Host(machine, number) for number in (1, 2, 3)]
+
+
+def start_hosts(hosts: list[Host], more_flags: str = "") -> None:
     empty, configure, start_first, start_others, use = blocks("servers/systemd.md", CLUSTER)
-    first, *others = hosts = [Host(machine, number) for number in (1, 2, 3)]
+    first, *others = hosts
     for host in hosts:
-        host.boot()
-        # So the guide runs with this version, and two nodes are left to upgrade.
-        install(host, "/mnt/new.deb" if host is first else "/mnt/old.deb")
         host.run(empty)
-        host.run(configure.replace("node=1", f"node={host.number}"))
+        host.run(configure.replace("node=1", f"node={host.number}").replace("--user anna", f"--user anna {more_flags}"))
     first.run(start_first)
     first.run("cp /var/lib/klamm-tls/{authority.pem,cluster.secret} /mnt")
     for host in others:
@@ -227,12 +228,32 @@ def three_hosts_form_a_cluster(machine: Machine) -> None:
     expect_replicated(first, OF_HOSTS)
 
 
+def hosts_of_the_last_release_form_a_cluster(machine: Machine) -> None:
+    hosts = three_hosts(machine)
+    for host in hosts:
+        host.boot()
+        install(host, "/mnt/old.deb")
+    # That release has Kafka's defaults, so its guide gives these.
+    start_hosts(hosts, "--set default.replication.factor=3 --set min.insync.replicas=2")
+
+
 def hosts_are_upgraded_under_load(machine: Machine) -> None:
     in_sync = "exec 3<> /dev/tcp/127.0.0.1/9404; printf 'GET /in-sync HTTP/1.0\\r\\n\\r\\n' >&3; head -n 1 <&3"
     with writing(Host(machine, 1), OF_HOSTS):
-        for host in (Host(machine, number) for number in (1, 2, 3)):
+        for host in three_hosts(machine):
             host.run("ln -sf /mnt/new.deb klamm_package.deb\n" + blocks("servers/systemd.md", UPGRADE)[0])
             host.until(f"({in_sync}) | grep -w 200")
+
+
+def new_hosts_form_a_cluster(machine: Machine) -> None:
+    hosts = three_hosts(machine)
+    for host in hosts:
+        host.run("systemctl stop --no-block klamm")
+    # Back to the state after an installation.
+    for host in hosts:
+        host.run("""systemctl stop klamm; find /var/lib/klamm /var/lib/klamm-tls -mindepth 1 -delete
+            echo ARGUMENTS= > /etc/default/klamm; systemctl start klamm""")
+    start_hosts(hosts)
 
 
 def start_containers(machine: Machine) -> None:
@@ -287,7 +308,7 @@ GROUPS: dict[str, list[Callable[[Machine], None]]] = {
                 survives_a_reload_and_returns_after_a_signal, waits_for_a_late_address, accepts_other_machines,
                 a_programs_unit_ends_with_either_side, a_programs_unit_drains_at_a_stop, units_return_after_a_reboot,
                 units_return_after_a_power_cut, the_guide_empties_no_used_directory, a_purge_leaves_only_a_mount_point],
-    "hosts": [three_hosts_form_a_cluster, hosts_are_upgraded_under_load],
+    "hosts": [hosts_of_the_last_release_form_a_cluster, hosts_are_upgraded_under_load, new_hosts_form_a_cluster],
     "compose": [containers_of_the_last_release_form_a_cluster, ports_are_only_on_the_loopback, containers_are_upgraded_under_load,
                 new_containers_form_a_cluster, containers_return_after_a_reboot, containers_return_after_a_power_cut,
                 compose_1_reads_the_file_and_the_image_can_be_tagged],
