@@ -8,8 +8,6 @@
 With pytest, the fixture `klamm_bootstrap` has the address of one broker for the whole run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil
@@ -18,6 +16,7 @@ from collections.abc import Mapping
 from importlib import metadata
 from pathlib import Path
 from types import TracebackType
+from typing import Self
 
 __all__ = ["Broker", "BrokerError", "program"]
 
@@ -92,7 +91,7 @@ class Broker:
         self._process.stdout.close()
         return self._process.wait()
 
-    def __enter__(self) -> Broker:  # noqa: PYI034 typing has no Self before Python 3.11
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:

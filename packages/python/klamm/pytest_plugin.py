@@ -1,7 +1,5 @@
 """What pytest finds once klamm is installed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest
