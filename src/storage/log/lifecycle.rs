@@ -352,6 +352,10 @@ impl Log {
             return Ok(());
         }
         self.flush()?;
+        // The last records may have waited for this sync, and no other replica has a say.
+        if self.options.situation(self.dir()).has_no_other_replica() {
+            self.advance_high_watermark(self.log_end_offset);
+        }
         self.close_files();
         Ok(())
     }

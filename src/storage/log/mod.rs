@@ -351,6 +351,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use klamm_record::{BatchBuilder, Compression};
+    use klamm_types::Assignment;
 
     use super::*;
     use crate::disk::RealDisk;
@@ -393,6 +394,20 @@ mod tests {
         let clean = OpenHints { clean: true, recovery_point: Offset(2), ..OpenHints::default() };
         let (log, recovered) = Log::open(&context, &path, id, LogOptions::default(), clean, 0).unwrap();
         assert_eq!((recovered.segments_checked, log.log_end_offset()), (0, Offset(2)));
+    }
+
+    #[test]
+    fn closing_commits_the_records_of_an_only_replica_that_waited_for_a_sync() {
+        for (assignment, committed) in [(Assignment::OnlyReplica, 1), (Assignment::Replicated, 0)] {
+            let dir = tempfile::tempdir().unwrap();
+            let context = LogDirContext::new(RealDisk::new());
+            let id = TopicPartition::from_dir_name("t-0").unwrap();
+            let options = LogOptions { assignment, flush_messages: 1, ..LogOptions::default() };
+            let mut log = Log::create(&context, &dir.path().join("t-0"), id, None, options, 0).unwrap();
+            append(&mut log);
+            log.close_clean().unwrap();
+            assert_eq!(log.checkpoint().high_watermark, Offset(committed));
+        }
     }
 
     #[test]
