@@ -49,7 +49,7 @@ pub(super) struct Plan {
     /// The file shows these, perhaps only from the page cache.
     pub(super) present: Vec<Piece>,
     pub(super) missing: Vec<Piece>,
-    /// The segment has lost what precedes them, or the other program has ended the log before them.
+    /// The segment has lost what precedes them, or the other program has ended the log before them or reused their offsets.
     pub(super) unplaced: Vec<Piece>,
     /// Another program has continued the log, so the segment gets nothing.
     pub(super) is_superseded: bool,
@@ -113,22 +113,25 @@ impl Redo {
         let synced_offset = self.synced_offsets.get(&segment.partition).copied().unwrap_or_default();
         let own = all.iter().filter(|piece| topic_id.is_none_or(|id| id == piece.placement.topic_id));
         let unsynced = own.clone().filter(|piece| piece.placement.offsets.end > synced_offset);
-        if unsynced.clone().next().is_none() {
-            return Ok(None);
-        }
+        let is_synced = unsynced.clone().next().is_none();
         let file = match self.disk.open(&path, Access::Read) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let is_lost = !self.is_deleted(&segment.partition, &folder)?;
+                let is_lost = !is_synced && !self.is_deleted(&segment.partition, &folder)?;
                 return Ok(is_lost.then(|| Plan { unplaced: unsynced.cloned().collect(), ..Plan::default() }));
             }
             opened => opened?,
         };
         let target = Target { file, synced_offset, boundaries: self.boundaries_in(&folder)? };
-        let has_boundary =
-            |piece: &Piece| target.boundaries.range(piece.placement.offsets.clone()).next().is_some();
-        let unplaced: Vec<Piece> = own.skip_while(|piece| !has_boundary(piece)).cloned().collect();
-        if !unplaced.is_empty() {
-            return Ok(Some(Plan { unplaced, ..Plan::superseded() }));
+        for (index, piece) in own.clone().enumerate() {
+            // A replica that is synced beyond a boundary may have fetched the same records again.
+            let has_ended = !is_synced && target.has_boundary_in(piece);
+            if has_ended || target.has_synced_other_records(piece, &self.contents)? {
+                let unplaced = own.skip(index).cloned().collect();
+                return Ok(Some(Plan { unplaced, ..Plan::superseded() }));
+            }
+        }
+        if is_synced {
+            return Ok(None);
         }
         target.plan(unsynced, &self.contents).map(Some)
     }
@@ -187,6 +190,33 @@ impl Target {
             placed_to = Some(piece.end());
         }
         Ok(plan)
+    }
+
+    fn has_boundary_in(&self, piece: &Piece) -> bool {
+        self.boundaries.range(piece.placement.offsets.clone()).next().is_some()
+    }
+
+    /// Whether other records have got offsets of `piece`, and were synced. An erasure or a compaction also changes a batch, but
+    /// keeps its offsets, and never gives it a later time.
+    fn has_synced_other_records(&self, piece: &Piece, contents: &Contents) -> io::Result<bool> {
+        if piece.placement.offsets.start >= self.synced_offset {
+            return Ok(false);
+        }
+        let bytes = contents.bytes_of(piece)?;
+        let mut position = piece.placement.position;
+        for (batch, _) in ScannedBatch::all_in(&bytes) {
+            let mut header = [0; BATCH_HEADER_SIZE];
+            self.file.read_at(&mut header, position)?;
+            let Ok(there) = BatchHeader::parse(&header) else { return Ok(false) };
+            if there.base_offset != batch.base_offset {
+                return Ok(false);
+            }
+            if there.last_offset() != batch.last_offset || there.max_timestamp_ms > batch.max_timestamp_ms {
+                return self.is_intact(position);
+            }
+            position += batch.size;
+        }
+        Ok(false)
     }
 
     fn has_preceding_batch(&self, piece: &Piece) -> io::Result<bool> {

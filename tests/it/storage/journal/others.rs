@@ -49,6 +49,22 @@ fn the_logs_stay_as_another_broker_has_recovered_or_continued_them() {
 }
 
 #[test]
+fn records_whose_offsets_another_broker_has_reused_and_synced_are_saved() {
+    let crashed = Crashed::new();
+    stays_as_left_by(&crashed, || {
+        // The second start removes the snapshot that shows where the first one's recovery has ended the log.
+        for _ in 0..2 {
+            let mut server = Server::at(&crashed.data(), &["--listen", "127.0.0.1:0", "--no-sync"]);
+            let lines = "other\n".repeat(ROUNDS);
+            run_with_input(crashed.command("produce t -p 0 -b").arg(server.address()), &lines).succeeded();
+            server.stop_with(Signal::SIGTERM);
+        }
+    });
+    let saved = crashed.files_with(&value(0, ROUNDS - 1));
+    assert!(saved.len() == 1 && saved[0].extension().unwrap() == "kept", "{saved:?}");
+}
+
+#[test]
 fn a_record_that_another_program_has_erased_does_not_return() {
     for round in [0, ROUNDS - 3, ROUNDS - 1] {
         let crashed = killed();
