@@ -14,11 +14,13 @@ use klamm_types::{MessageLimit, plural};
 use super::LogRecord;
 use crate::exit::usage;
 use crate::output::{Output, message_time};
-use crate::schemas::{Decoded, Queries};
+use crate::schemas::{Decoded, Queries, Side};
 
 pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON log, '-R' and '--parse' read lines of text, \
     and '--schema FILE' and '--schemas' decode Avro and Protobuf";
-const FAILURE_REMEDY: &str = "if such records are expected, write '(CONDITION)?'";
+/// Unlike a line of text, such a value has fields, so a query that passes it has a wrong result.
+pub(super) const UNDECODED: &str = "it seems to have a schema ID, but no schema is known; '--schemas URL' or '--schema FILE' \
+    decodes such values, and '--parse json' expects values that are not JSON";
 
 /// Conditions that must all match.
 #[derive(Default, Clone)]
@@ -42,7 +44,7 @@ pub struct Conditions {
 pub struct Skipped {
     not_json: u64,
     failed: u64,
-    /// Its place and its error.
+    /// Its place, its error and a remedy.
     first_failure: Option<String>,
     /// The lines that do not fit `--parse`, also if the output has found them.
     misfits: u64,
@@ -74,7 +76,7 @@ impl Skipped {
         (self.failed, self.misorders) = (0, 0);
         let misorder = self.first_misorder.take().map(|first| format!("a result may be wrong, {first}"));
         let failure = self.first_failure.take();
-        failure.map(|first| format!("'--where' failed at {first}; {FAILURE_REMEDY}")).or(misorder)
+        failure.map(|first| format!("'--where' failed at {first}")).or(misorder)
     }
 
     #[cold]
@@ -189,6 +191,11 @@ impl Conditions {
                     self.skipped.failed += 1;
                     let tested = Tested { record: with_numbers.as_ref().unwrap_or(&printed), ..tested };
                     self.skipped.first_failure.get_or_insert_with(|| failure(query, &tested));
+                }
+                Err(QueryError::NotJson) if Side::Value.probably_has_id_in(record) => {
+                    self.skipped.failed += 1;
+                    let describe = || format!("{}: {UNDECODED}", place(topic, partition, record.offset.0));
+                    self.skipped.first_failure.get_or_insert_with(describe);
                 }
                 Err(QueryError::NotJson) => self.skipped.not_json += 1,
                 Err(QueryError::Misfit) => {
@@ -338,7 +345,7 @@ impl Conditions {
             count => format!("{count}{more} records on which a condition failed, first"),
         };
         self.has_reported_failures = true;
-        output.error(format_args!("'--where' skipped {left_out} at {first}; {FAILURE_REMEDY}"));
+        output.error(format_args!("'--where' skipped {left_out} at {first}"));
     }
 }
 
@@ -352,7 +359,8 @@ fn similar_name(name: &str, known: &[&str]) -> Option<String> {
 #[cold]
 fn failure(query: &Query, tested: &Tested<'_>) -> String {
     let place = place(tested.topic, tested.partition, tested.record.offset.0);
-    format!("{place}: {}", query.failure(tested).unwrap_or_default())
+    let why = query.failure(tested).unwrap_or_default();
+    format!("{place}: {why}; if such records are expected, write '(CONDITION)?'")
 }
 
 /// A file outside a partition directory has no partition.

@@ -60,6 +60,21 @@ fn a_record_with_a_field_of_another_type_does_not_fit() {
 }
 
 #[test]
+fn a_query_fails_on_a_value_with_an_id_whose_schema_is_not_known() {
+    let project = with_events(&[("t", &[b"\0\0\0\0\x01\0\x08\xc8\x01"])]);
+    for command in [
+        "count t --where .netSum",
+        "count t --by netSum",
+        "dump-segment t --where .netSum",
+        "consume t -e -g g --where .netSum",
+    ] {
+        assert!(project.run(command).failed(1).contains("seems to have a schema ID"), "{command}");
+    }
+    assert_eq!(project.run(&format!("consume t -e -g g {PAID} --jq .netSum")).succeeded(), "200\n");
+    assert_eq!(project.run("count t --where .netSum --parse json").succeeded(), "0\n");
+}
+
+#[test]
 fn what_only_a_registry_could_tell_gets_one_warning() {
     let project = with_events(&[
         ("reordered", &[SECOND_TYPE, SECOND_TYPE]),

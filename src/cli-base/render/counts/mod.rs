@@ -11,7 +11,7 @@ use jiff::{Span, Timestamp};
 use klamm_query::{Input, Printed, Query, QueryError, SharedScan};
 
 use self::tallies::Tallies;
-use super::conditions::{NOT_JSON_REMEDY, place};
+use super::conditions::{NOT_JSON_REMEDY, UNDECODED, place};
 use super::statistics::{Numbers, Statistic};
 use crate::schemas::{Queries, Side};
 
@@ -170,6 +170,9 @@ impl Counter {
                     continue;
                 }
                 Ok(Err(why)) => problems.failed.add(input, || why),
+                Err(QueryError::NotJson) if probably_has_id(input) => {
+                    problems.failed.add(input, || UNDECODED.to_owned());
+                }
                 Err(error @ QueryError::NotJson) => {
                     // A group counts the record as one without the field, but a statistic leaves it out.
                     let kind =
@@ -203,6 +206,12 @@ impl Counter {
         });
         Ok(())
     }
+}
+
+#[cold]
+fn probably_has_id(input: &Input<'_>) -> bool {
+    let headers = input.headers.iter().map(|header| header.key);
+    Side::Value.probably_has_id(input.value.unwrap_or_default(), headers)
 }
 
 /// Returns a result that is neither a number nor null.
