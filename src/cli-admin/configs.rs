@@ -13,10 +13,10 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, no_such_topic};
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_client::Cluster;
 use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource};
-use klamm_config::suggest;
-use klamm_config::table::KEYS;
+use klamm_client::{Cluster, optional};
+use klamm_config::table::{self, KEYS};
+use klamm_config::{Scope, suggest};
 use klamm_types::{Order as _, plural};
 
 use crate::due_records::{Change, due_records};
@@ -332,6 +332,7 @@ fn change(
     }
     let is_on_directory = matches!(options.connection.target()?, Target::Dir(_));
     options.connection.for_changing(output, async |cluster, output| {
+        refuse_mistyped_removals(&cluster, entity, changes).await?;
         // A broker may delete them as soon as it has the change.
         let due = due_records(&cluster, Change { entity, changes, is_on_directory }).await;
         let is_held_back = due.may_exist() && !options.execute && !options.validate_only;
@@ -365,4 +366,30 @@ fn change(
         }
         Ok(Exit::failed_if(is_held_back))
     })
+}
+
+/// A broker removes any name without complaint, and the retention that was meant would go on deleting.
+async fn refuse_mistyped_removals(
+    cluster: &Cluster,
+    entity: &Entity,
+    changes: &[ConfigChange],
+) -> anyhow::Result<()> {
+    let (ConfigApi::Configs(resource_type), Some(scope)) = (entity.api(), entity.scope()) else {
+        return Ok(());
+    };
+    for ConfigChange { key, .. } in changes.iter().filter(|it| it.operation == ConfigOperation::Delete) {
+        if table::find(scope, key).is_some() {
+            continue;
+        }
+        // The broker's name for a topic's key is nearer to `local.retention.ms`.
+        let typed = if scope == Scope::Topic { key.trim_start_matches("log.") } else { key.as_str() };
+        let Some(near) = suggest(typed, table::keys(scope).map(|known| known.name)) else { continue };
+        // Another broker may have keys that klamm does not know.
+        let resource = ConfigResource::new(resource_type, entity.name().unwrap_or_default()).only(&[key]);
+        let described = optional(cluster.configs_of(entity.broker(), resource).await)?;
+        if described.is_none_or(|configs| configs.entries.iter().all(|entry| entry.name != key.as_str())) {
+            anyhow::bail!("{entity} has no key {key}; did you mean {near}?");
+        }
+    }
+    Ok(())
 }

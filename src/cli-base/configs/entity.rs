@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use klamm_client::admin::QuotaEntity;
+use klamm_config::Scope;
 use klamm_types::BrokerId;
 
 /// Entity types, in the order in which a usage error lists them. Those without a [`Kind`] are a [`QuotaEntity`].
@@ -70,6 +71,18 @@ impl Entity {
         if let Self::Resource(resource) = self { resource.name.as_deref() } else { None }
     }
 
+    /// `None` if its keys are not in the table of configuration keys.
+    pub fn scope(&self) -> Option<Scope> {
+        let Self::Resource(resource) = self else { return None };
+        match resource.kind {
+            Kind::Topic => Some(Scope::Topic),
+            Kind::Broker => Some(Scope::Broker),
+            Kind::Group => Some(Scope::Group),
+            Kind::ClientMetrics => Some(Scope::ClientMetrics),
+            Kind::BrokerLogger => None,
+        }
+    }
+
     /// Whether it is one broker, or the default of all.
     pub fn is_of_brokers(&self) -> bool {
         matches!(self, Self::Resource(Resource { kind: Kind::Broker, .. }))
@@ -109,7 +122,9 @@ impl FromStr for Entity {
         }
         let Some(Some(kind)) = known(word) else {
             let known: Vec<String> = KINDS.iter().map(|(known, _)| format!("{known}:NAME")).collect();
-            return Err(format!("one of {} is expected", known.join(", ")));
+            let hint =
+                if name.is_none() { format!("; for a topic, write topic:{word}") } else { String::new() };
+            return Err(format!("one of {} is expected{hint}", known.join(", ")));
         };
         match (kind, name) {
             (_, Some("")) => Err("missing name after ':'".to_owned()),
@@ -145,6 +160,11 @@ impl fmt::Display for Entity {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bare_name_is_refused_with_the_way_to_name_a_topic() {
+        assert!("logs".parse::<Entity>().unwrap_err().ends_with("write topic:logs"));
+    }
 
     #[test]
     fn entities_round_trip() {
