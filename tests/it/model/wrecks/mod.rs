@@ -20,8 +20,9 @@
 //! - No aborted record is read, and no trimmed one returns without a warning.
 //! - After a replica has rejoined, all three have every record.
 //!
-//! A run counts the harms that changed a file, the copies from which a record returned, and the replicas that rejoined. A long run
-//! fails if one kind never did, unless `KLAMM_MODEL_CASES` or `KLAMM_MODEL_WITH` limits it. Swaps and live copies are assembled from
+//! A run counts the harms that changed a file, the copies from which a record returned, and the replicas that rejoined. If one kind is
+//! missing when its time is up, a long run goes on with wrecks that can have it, and fails if those do not either. It demands nothing
+//! if `KLAMM_MODEL_CASES` or `KLAMM_MODEL_WITH` limits it. Swaps and live copies are assembled from
 //! snapshots of a real node. `tests/it/storage/compaction/readers.rs` covers a rename between any two calls of a reader.
 
 mod advice;
@@ -48,13 +49,15 @@ use crate::support::random::{Random, is_whole};
 
 /// The wrecks of the seeds below this are known to pass.
 const SAMPLE_SEEDS: usize = 60;
+/// Some effects need one wreck in thirty, so a slow machine misses one by chance.
+const FURTHER_WRECKS_MAX: usize = 40;
 
 /// It continues after a failure, because one fault would hide all others.
-fn run_wrecks(wrecks: impl Iterator<Item = Wreck>) -> Tally {
+fn run_wrecks(mut next: impl FnMut(&Tally) -> Option<Wreck>) -> Tally {
     let mut originals = BTreeMap::new();
     let mut failed = BTreeMap::<String, Vec<String>>::new();
     let mut tally = Tally::default();
-    for wreck in wrecks {
+    while let Some(wreck) = next(&tally) {
         let (shell, original) = originals.entry(wreck.setting).or_insert_with(|| set_up(wreck.setting));
         let length = shell.script_length();
         tally.wrecks += 1;
@@ -103,7 +106,8 @@ fn the_advice_leads_out_of_a_sample_of_wrecks() {
             wrecks.truncate(if setting == Setting::Cluster { 1 } else { 2 });
         }
     }
-    run_wrecks(reported.into_iter().chain(seeded));
+    let mut wrecks = reported.into_iter().chain(seeded);
+    run_wrecks(|_| wrecks.next());
 }
 
 #[test]
@@ -114,11 +118,23 @@ fn the_advice_leads_out_of_wrecks_in_a_long_run() {
         + Duration::from_secs(variable("KLAMM_MODEL_MINUTES").unwrap_or(LONG_RUN_MINUTES) * 60);
     let cases = variable("KLAMM_MODEL_CASES");
     let with = std::env::var("KLAMM_MODEL_WITH").unwrap_or_default();
-    let seeds = (variable("KLAMM_SEED").unwrap_or_else(now)..).take_while(|_| Instant::now() < end);
+    let seeds = variable("KLAMM_SEED").unwrap_or_else(now)..;
     let is_chosen = |wreck: &Wreck| with.split(',').all(|word| format!("{wreck:?}").contains(word));
-    let tally =
-        run_wrecks(seeds.map(Wreck::of_seed).filter(is_chosen).take(cases.unwrap_or(u64::MAX) as usize));
-    if cases.is_none() && with.is_empty() {
+    let mut wrecks =
+        seeds.map(Wreck::of_seed).take_while(|_| with.is_empty() || Instant::now() < end).filter(is_chosen);
+    let needs_all_effects = cases.is_none() && with.is_empty();
+    let mut further = 0..FURTHER_WRECKS_MAX;
+    let tally = run_wrecks(|tally| {
+        if Instant::now() < end && cases.is_none_or(|cases| (tally.wrecks as u64) < cases) {
+            return wrecks.next();
+        }
+        let absent = tally.absent();
+        if !needs_all_effects || absent.is_empty() || further.next().is_none() {
+            return None;
+        }
+        wrecks.find(|wreck| absent.iter().any(|effect| effect.may_occur_in(wreck)))
+    });
+    if needs_all_effects {
         assert_eq!(tally.absent(), [], "these never took effect");
     }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::copies::CopyKind;
 use super::harms::Harm;
+use super::plan::{Setting, Wreck};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
@@ -20,6 +21,24 @@ pub enum Effect {
     /// A replica that had lost records was in sync again.
     RejoinedAfterRepair,
     RejoinedAfterMove,
+}
+
+impl Effect {
+    pub fn may_occur_in(self, wreck: &Wreck) -> bool {
+        let is_cluster = wreck.setting == Setting::Cluster;
+        let loses_records =
+            wreck.harms.iter().any(|harm| matches!(harm, Harm::CorruptBatch | Harm::MissingSegment));
+        match self {
+            Self::Harm(harm) => wreck.harms.contains(&harm),
+            Self::ReturnedFrom(kind) => !is_cluster && loses_records && wreck.copies.first() == Some(&kind),
+            Self::ReturnedFromTier => wreck.setting == Setting::Tiered && loses_records,
+            Self::DamagedCopy => wreck.setting == Setting::Standalone && !wreck.copies.is_empty(),
+            Self::ToppedUp => !is_cluster && wreck.tops_up,
+            Self::RejoinedAfterRepair => is_cluster && loses_records && !wreck.copies.is_empty(),
+            // A user with a copy is advised to repair from it.
+            Self::RejoinedAfterMove => is_cluster && loses_records && wreck.copies.is_empty(),
+        }
+    }
 }
 
 #[derive(Default)]
