@@ -28,7 +28,7 @@ const BROKER_KEYS: [&str; 6] = [
     "log.retention.ms",
 ];
 /// How long a change waits for a partition's leader, only to count its records.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 type Settings = BTreeMap<String, String>;
 

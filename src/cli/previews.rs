@@ -4,13 +4,14 @@ use clap::ArgMatches;
 
 /// The commands that need their `--execute` only for some changes. Each calls [`klamm_cli_base::preview::begin`] itself if its
 /// arguments alone tell that it is a preview.
-const MAY_ACT_WITHOUT_EXECUTE: [&[&str]; 6] = [
+const MAY_ACT_WITHOUT_EXECUTE: [&[&str]; 7] = [
     &["acls", "revoke"],
     &["cluster", "elect-leaders"],
     &["configs", "set"],
     &["configs", "unset"],
     &["mirror", "run"],
     &["reassign", "run"],
+    &["topics", "alter"],
 ];
 
 pub(crate) fn is_requested(mut matches: &ArgMatches) -> bool {

@@ -10,17 +10,22 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern};
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::topics::{self as view, TopicView};
-use klamm_client::admin::{ConfigResource, CreatedTopic, NewTopic};
-use klamm_client::{BrokerError, Cluster, Topics};
-use klamm_config::without_unit;
+use klamm_client::admin::{ConfigResource, CreatedTopic, EARLIEST, LATEST, NewTopic};
+use klamm_client::{BrokerError, Cluster, IsolationLevel, Topics, optional};
+use klamm_config::{CLEANUP_POLICY, InternalTopic, without_unit};
 use klamm_protocol::ErrorCode;
-use klamm_types::{ByteSize, TopicName, plural};
+use klamm_types::{ByteSize, TopicName, TopicPartition, plural};
 use regex::Regex;
 use serde_json::json;
 
 use super::{Selected, Selection, keep, keep_matching, whole_name};
+use crate::due_records::PATIENCE;
 
 const DELETE_TOPIC_ENABLE: &str = "delete.topic.enable";
+const HARM_TO_INTERNAL: &str =
+    "is internal: with more partitions, what it stores is sought in the wrong ones";
+const HARM_TO_COMPACTED: &str = "is compacted: with more partitions, keys leave their old values behind for good, and a \
+    deleted key gets its old value back. Copy the records to a new topic instead";
 
 /// Create topics.
 #[derive(Debug, clap::Args)]
@@ -69,8 +74,8 @@ pub struct CreateArgs {
 
 /// Add partitions to topics.
 ///
-/// Afterwards a key may map to a different partition than before. To change a topic's configuration, use `klamm configs
-/// set topic:NAME`.
+/// Afterwards a key may map to a different partition than before, so a compacted topic with records needs --execute, and so
+/// does an internal one. To change a topic's configuration, use `klamm configs set topic:NAME`.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("topics", |topics| topics.required(true).help("Topics: orders, web*, ^regex")))]
 #[command(after_help = "\
@@ -90,8 +95,12 @@ pub struct AlterArgs {
     replica_assignment: Option<Assignment>,
 
     /// Only validate the request; do not add partitions
-    #[arg(long, visible_alias = "dry-run")]
+    #[arg(long, visible_alias = "dry-run", conflicts_with = "execute")]
     validate_only: bool,
+
+    /// Also add partitions to a compacted topic with records, or an internal one; without this, such a topic gives exit code 1
+    #[arg(long)]
+    execute: bool,
 
     /// Print one JSON object per topic
     #[arg(long)]
@@ -244,6 +253,10 @@ pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
         if topics.is_empty() {
             return Ok(missing);
         }
+        let topics = safe_to_alter(args, &cluster, topics, output).await?;
+        if topics.is_empty() {
+            return Ok(Exit::Failed);
+        }
         let assignment = args.replica_assignment.as_ref().map(|assignment| assignment.0.as_slice());
         let results = cluster
             .create_partitions(&names(&topics), args.partitions, assignment, args.validate_only)
@@ -262,6 +275,62 @@ pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         Ok(Exit::failed_if(failed))
     })
+}
+
+/// Reports the topics whose keys must stay in their partitions, and leaves those out unless the user insists.
+async fn safe_to_alter(
+    args: &AlterArgs,
+    cluster: &Cluster,
+    mut topics: Vec<TopicView>,
+    output: &mut Output,
+) -> anyhow::Result<Vec<TopicView>> {
+    // A pattern also matches those that Kafka does not list as internal, such as `_schemas`.
+    topics
+        .retain(|it| InternalTopic::named(&it.topic).is_none() || args.selection.topics.contains(&it.topic));
+    anyhow::ensure!(!topics.is_empty(), "only internal topics match, and those must be named");
+    let mut chosen = Vec::new();
+    for view in topics {
+        let name = &view.topic;
+        let grows = usize::try_from(args.partitions).is_ok_and(|count| count > view.partitions.len());
+        if grows && let Some(harm) = harm_of_moved_keys(cluster, &view).await? {
+            if !args.execute && !args.validate_only {
+                output.error(format_args!(
+                    "topic {name} {harm}. It was not changed; --execute adds the partitions anyway"
+                ));
+                continue;
+            }
+            output.warn(format_args!("topic {name} {harm}"));
+        }
+        chosen.push(view);
+    }
+    Ok(chosen)
+}
+
+/// What goes wrong in a topic once its keys map to other partitions. A user who may alter it need not be allowed to see its settings.
+async fn harm_of_moved_keys(cluster: &Cluster, view: &TopicView) -> anyhow::Result<Option<&'static str>> {
+    if InternalTopic::named(&view.topic).is_some() {
+        return Ok(Some(HARM_TO_INTERNAL));
+    }
+    let resource = ConfigResource::topic(&view.topic).only(&[CLEANUP_POLICY]);
+    let configs = optional(cluster.configs_of(None, resource).await)?;
+    let is_compacted = configs.and_then(|it| it.cleanup_policy()).is_some_and(|policy| policy.compact);
+    if is_compacted && may_have_records(cluster, view).await? {
+        return Ok(Some(HARM_TO_COMPACTED));
+    }
+    Ok(None)
+}
+
+async fn may_have_records(cluster: &Cluster, view: &TopicView) -> anyhow::Result<bool> {
+    let name = TopicName::new(&view.topic)?;
+    let partitions =
+        Vec::from_iter(view.partitions.iter().map(|it| TopicPartition::new(name.clone(), it.partition)));
+    let offsets_at =
+        |timestamp| cluster.offsets_within(&partitions, timestamp, IsolationLevel::ReadUncommitted, PATIENCE);
+    let (starts, ends) = (offsets_at(EARLIEST).await, offsets_at(LATEST).await);
+    Ok(partitions.iter().any(|partition| match (starts.get(partition), ends.get(partition)) {
+        (Some(Ok(start)), Some(Ok(end))) => start.offset < end.offset,
+        _ => true,
+    }))
 }
 
 fn names(topics: &[TopicView]) -> Vec<&str> {

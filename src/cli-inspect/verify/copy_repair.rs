@@ -148,7 +148,7 @@ fn partitions_in_copy(copy: &NamedCopy, log: &LogCopy, target: &RepairTarget) ->
         "topic {topic} has {copied} partitions in {}, but only {own} here: add the others with {}, and repeat the repair",
         copy.name,
         suggest!(
-            "topics alter {} -p {} -d {}",
+            "topics alter {} -p {} --execute -d {}",
             topic,
             copied,
             log_directory_of(&near(&target.dir)).display()

@@ -86,7 +86,7 @@ pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
     let mut words = words.to_vec();
     // With klamm's arguments in place of Kafka's file, these are previews.
     let is_applied = match script.as_str() {
-        "configs" => has_flag(&rest, "--alter") && !has_flag(&rest, "--validate-only"),
+        "configs" | "topics" => has_flag(&rest, "--alter") && !has_flag(&rest, "--validate-only"),
         "delete-records" => has_flag(&rest, "--offset-json-file"),
         "reassign-partitions" => has_flag(&rest, "--cancel") && has_flag(&rest, "--reassignment-json-file"),
         _ => false,
@@ -198,6 +198,10 @@ mod tests {
             (
                 "kafka-configs --alter --topic t --add-config retention.ms=1",
                 "klamm configs --alter --topic t --add-config retention.ms=1 --execute",
+            ),
+            (
+                "kafka-topics --alter --topic t --partitions 2",
+                "klamm topics --alter --topic t --partitions 2 --execute",
             ),
             ("kafka-reassign-partitions --cancel t", "klamm reassign --cancel t"),
             (

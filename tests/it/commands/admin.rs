@@ -1,7 +1,7 @@
 //! `topics`, `configs`, `offsets`, `log-dirs` and `bench` against a running broker, and beside it on its
 //! directory.
 
-use crate::support::{Server, klamm, run};
+use crate::support::{Server, klamm, run, run_with_input};
 
 #[test]
 fn topics_live_from_creation_to_deletion() {
@@ -167,6 +167,21 @@ fn a_broker_in_this_process_is_measured_on_a_directory() {
 }
 
 #[test]
+fn the_removal_of_a_mistyped_key_fails() {
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "t", "--config", "retention.ms=1d"]).succeeded();
+    for (entity, key, meant) in [
+        ("topic:t", "retention", "retention.ms"),
+        ("topic:t", "log.retention.ms", "retention.ms"),
+        ("broker", "retention.ms", "log.retention.ms"),
+    ] {
+        let refusal = broker.run(&["configs", "unset", entity, key]).failed(1);
+        assert!(refusal.contains(&format!("has no key {key}; did you mean {meant}?")), "{refusal}");
+    }
+    broker.run(&["configs", "unset", "topic:t", "segment.ms"]).succeeded();
+}
+
+#[test]
 fn partitions_are_moved_to_another_directory_by_one_command() {
     let other = tempfile::tempdir().unwrap();
     let other_path = other.path().to_str().unwrap();
@@ -282,6 +297,31 @@ fn bench_ends_transactions_as_it_reports() {
     // A marker ends each; readers of committed records get what is aborted, too, with its list.
     let report = &broker.run(&["bench", "consume", "t", "--committed", "--verify", "--json"]).json()[0];
     assert_eq!(report["records"], 2 * (600 + 60));
+}
+
+#[test]
+fn keys_of_compacted_and_internal_topics_stay_in_their_partitions_without_execute() {
+    let dir = tempfile::tempdir().unwrap();
+    let on_dir = |line: &str, input: &str| {
+        run_with_input(klamm().args(line.split(' ')).arg("-d").arg(dir.path()), input)
+    };
+    let partitions = |topic: &str| {
+        on_dir(&format!("topics describe {topic} --json"), "").json()[0]["partitions"]
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    on_dir("topics create empty keyed _schemas --config cleanup.policy=compact", "").succeeded();
+    on_dir("produce keyed -K :", "k:v\n").succeeded();
+    on_dir("produce plain -K :", "k:v\n").succeeded();
+    on_dir("groups reset g plain --to 1 --execute", "").succeeded();
+
+    let refusal = on_dir("topics alter * -p 2", "").failed(1);
+    assert!(refusal.contains("topic keyed is compacted") && !refusal.contains("_schemas"), "{refusal}");
+    assert!(on_dir("topics alter __consumer_offsets -p 2", "").failed(1).contains("is internal"));
+    assert_eq!(["empty", "plain", "keyed", "__consumer_offsets"].map(partitions), [2, 2, 1, 1]);
+    on_dir("topics alter * -p 3 --execute", "").succeeded();
+    assert_eq!(["keyed", "_schemas"].map(partitions), [3, 1]);
 }
 
 #[test]

@@ -40,7 +40,9 @@ fn previews() -> impl Iterator<Item = (i32, &'static str)> {
 
 pub(super) fn real_command(preview: &str) -> String {
     match preview.strip_suffix(" --dry-run") {
-        Some(line) if line.starts_with("configs ") => format!("{line} --execute"),
+        Some(line) if line.starts_with("configs ") || line.starts_with("topics alter ") => {
+            format!("{line} --execute")
+        }
         Some(line) => line.to_owned(),
         None => format!("{preview} --execute"),
     }

@@ -71,7 +71,8 @@ fn the_advice_for_several_disks_creates_no_folder_that_may_be_on_another_and_res
 
     // Without the metadata log, nothing shows that the topic had a further partition.
     user.run("rm -r a/__cluster_metadata-0; klamm restore a -d bare --execute --partial", 0);
-    let (repair, alter) = ("klamm verify --repair bare --from safe", "klamm topics alter t -p 2 -d bare");
+    let (repair, alter) =
+        ("klamm verify --repair bare --from safe", "klamm topics alter t -p 2 --execute -d bare");
     user.hears(repair, 0, &[alter]);
     user.sees(
         &format!("({alter} && {repair}) > /dev/null && klamm consume t -e -d bare | sort"),
