@@ -93,6 +93,11 @@ pub enum CopyError {
          restore under another name with '--as', or accept that with '--config cleanup.policy={kept} --config retention.ms=-1'"
     )]
     PolicyRefused { desired: String, kept: String },
+    #[error(
+        "the target refuses {key}={desired} and keeps {kept}, by which it may delete restored records; allow that value \
+         there, or accept the target's with '--config {key}={kept}'"
+    )]
+    RetentionRefused { key: &'static str, desired: String, kept: String },
     #[error("group {0} is in use: stop its members first")]
     GroupInUse(String),
     #[error("a record needs max.message.bytes={needed}, which the target does not accept: {source}")]

@@ -56,7 +56,8 @@ pub(super) async fn begin(
     Ok(skipped)
 }
 
-/// Applies the [`last_settings`], and returns those that the target rejects. Fails, with retention still off, if that is the policy.
+/// Applies the [`last_settings`], and returns those that the target rejects. Fails, with retention still off, if that is the policy,
+/// and also if the topic is left with a shorter retention.
 pub(super) async fn end(
     cluster: &Cluster,
     resource: &ConfigResource,
@@ -75,7 +76,25 @@ pub(super) async fn end(
             check_policy(&settings::describe(cluster, resource).await?, desired)?;
         }
     }
-    Ok(apply(cluster, resource, changes).await?)
+    let rejected = apply(cluster, resource, changes).await?;
+    if !rejected.is_empty() {
+        check_retention(&settings::describe(cluster, resource).await?, last)?;
+    }
+    Ok(rejected)
+}
+
+fn check_retention(present: &Described, last: &Changes) -> Result<(), CopyError> {
+    if present.cleanup_policy().is_some_and(|policy| !policy.delete) {
+        return Ok(());
+    }
+    for (key, _) in RETENTION {
+        if let (Some(kept), Some(Some(desired))) = (present.effective.get(key), last.get(key))
+            && deletes_more(key, kept, desired)
+        {
+            return Err(CopyError::RetentionRefused { key, desired: desired.clone(), kept: kept.clone() });
+        }
+    }
+    Ok(())
 }
 
 fn check_policy(present: &Described, desired: &str) -> Result<(), CopyError> {

@@ -1,4 +1,4 @@
-//! Restores into clusters that hide their brokers' settings, or refuse a change of the cleanup policy.
+//! Restores into clusters that hide their brokers' settings, or refuse a change of the cleanup policy or the retention.
 
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -17,8 +17,8 @@ fn refusing(words: &'static [&str]) -> (Server, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let behind = format!("127.0.0.1:{}", free_port());
-    let broker =
-        Server::configured(tempfile::tempdir().unwrap(), &["--listen", &behind, "--advertise", &address]);
+    let flags = ["--listen", &behind, "--advertise", &address, "--set", "log.retention.hours=168"];
+    let broker = Server::configured(tempfile::tempdir().unwrap(), &flags);
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let Ok(broker) = TcpStream::connect(&behind) else { return };
@@ -70,6 +70,16 @@ fn a_compacted_topic_never_ends_with_retention_in_place_of_its_policy() {
         assert_eq!([&settings[0]["value"], &settings[1]["value"]], [policy, retention]);
         assert_eq!(at("count t").succeeded(), "2\n");
     }
+}
+
+#[test]
+fn a_target_that_insists_on_a_shorter_retention_needs_the_users_consent() {
+    let source = source("");
+    let (_broker, address) = refusing(&["retention.ms"]);
+    let restore = format!("restore {} --produce --execute -b {address}", source.path().display());
+    let said = run(&mut command(&restore)).failed(1);
+    assert!(said.contains("refuses retention.ms=-1 and keeps 604800000"), "{said}");
+    run(&mut command(&format!("{restore} --config retention.ms=604800000"))).succeeded();
 }
 
 #[test]
