@@ -186,6 +186,12 @@ impl Topic {
         self.setting(CLEANUP_POLICY).is_some_and(|value| CleanupPolicy::parse(value).compact)
     }
 
+    /// Gives it the settings with which it deletes and compacts nothing.
+    pub fn keep_everything(&mut self) {
+        let settings = KEEPING_EVERYTHING.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        self.settings.get_or_insert_default().extend(settings);
+    }
+
     /// For how long the source keeps tombstones and markers. If that cannot be read, it may be no time at all.
     pub fn delete_retention_ms(&self) -> i64 {
         let known = self.setting(DELETE_RETENTION_MS).filter(|_| self.settings.is_some());

@@ -87,6 +87,9 @@ fn require_whole(args: &Args, source: &Location, output: &mut Output) -> anyhow:
     let choice = Choice::whole(&selection);
     let contents = contents::read(Directory::open(source, output.findings())?.without_tier()?, choice)?;
     contents.warnings.iter().for_each(|warning| output.warn(warning));
+    for gap in contents.topics.iter().flat_map(|stored| &stored.gaps) {
+        output.damage(gap);
+    }
     match contents.defects.first() {
         Some(defect) => bail!("{defect}; add '--partial' to restore what there is"),
         None => Ok(()),

@@ -239,9 +239,7 @@ impl<'a> Execution<'a> {
             let earlier = present.as_ref().filter(|_| self.plan.produce_reason.is_none());
             for (at, log) in stored.logs.iter().enumerate() {
                 let from = earlier.and_then(|it| it.offsets.get(at)).map_or(0, |offsets| offsets.end);
-                // An earlier run may have been overtaken, and this one cannot read on.
-                let is_in_doubt = from > 0 && log.may_be_compacted_past_cut();
-                if is_in_doubt || log.is_overtaken(Offset(from))? {
+                if log.is_overtaken(Offset(from))? {
                     topics.insert(stored.name().clone());
                 }
             }

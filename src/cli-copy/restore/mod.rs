@@ -50,7 +50,7 @@ const WORKER_THREADS: usize = 2;
 #[derive(Debug, Clone, clap::Args)]
 #[command(mut_arg("topics", |topics| topics.value_parser(parse_topic_or_directory)))]
 #[command(after_help = "\
-Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the source is damaged, or incomplete with --partial.
+Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the source is damaged, has a gap, or is incomplete with --partial.
 
 Examples:
   klamm restore safe -d data-restored

@@ -7,6 +7,7 @@ use klamm_cli_base::args::Target;
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{Mirrors, RestorePoint};
+use klamm_config::without_unit;
 use klamm_copier::cluster_target::access::{Access, Scope, acls_of_topic};
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions, settings};
@@ -42,7 +43,7 @@ pub(super) struct Plan {
     /// What is the same in every restore of this backup, and no loss.
     pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
-    /// What the source lacks, if `--partial` accepts that.
+    /// What the source lacks: its gaps, and what `--partial` accepts.
     pub(super) defects: Vec<String>,
     /// What the source has, and the target cannot take.
     pub(super) omissions: Vec<String>,
@@ -64,7 +65,11 @@ impl Plan {
             replication_factor: args.replication_factor,
             access: Scope::Nothing,
             is_two_way: false,
-            settings: args.config.iter().cloned().collect_map(),
+            settings: args
+                .config
+                .iter()
+                .map(|(key, value)| (key.clone(), without_unit(key, value)))
+                .collect_map(),
             source_names: renamed
                 .map(|stored| (stored.name().clone(), stored.source_name.clone()))
                 .collect_map(),
@@ -125,7 +130,8 @@ impl Plan {
             self.compare_starts();
         }
         self.choose_access(args, &contents);
-        self.check_defects(args, contents.defects, contents.is_of_broker);
+        self.check_defects(args, &contents);
+        self.note_gaps();
         self.check_settings().await?;
         self.check_groups().await;
         if args.name.is_none() {
@@ -308,8 +314,7 @@ impl Plan {
             self.warnings.extend(local_settings::add(step, is_same_cluster));
             self.warnings.extend(local_settings::lost_replicas(step, is_same_cluster));
             self.rejections.extend(retention::compacted_and_tiered(step));
-            let may_lift = !chosen.contains_key(retention::RETENTION_MS);
-            self.warnings.extend(retention::check(step, may_lift, now_ms)?);
+            self.warnings.extend(retention::lift(step, &chosen, now_ms)?);
             let has_no_records = step.stored.logs.iter().all(|log| log.offsets.is_empty());
             if self.produce_reason.is_some()
                 && step.action == Action::Fill
@@ -318,9 +323,7 @@ impl Plan {
             {
                 step.action = Action::None;
             }
-            let stored = Arc::make_mut(&mut step.stored);
-            stored.topic.settings = Some(step.settings.clone());
-            self.warnings.extend(stored.gaps.iter().map(ToString::to_string));
+            Arc::make_mut(&mut step.stored).topic.settings = Some(step.settings.clone());
         }
         Ok(())
     }

@@ -10,25 +10,45 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ConnectionError};
 use klamm_copier::cluster_target::groups;
 use klamm_copier::directory_source::merged_groups;
+use klamm_directory::contents::Contents;
 use klamm_protocol::ApiKey;
 use klamm_security::authorization::Operation;
 use klamm_types::Collect as _;
 
-use super::Args;
 use super::plan::Plan;
+use super::{Action, Args};
 
 impl Plan {
-    pub(super) fn check_defects(&mut self, args: &Args, defects: Vec<String>, is_of_broker: bool) {
+    pub(super) fn check_defects(&mut self, args: &Args, contents: &Contents) {
+        const PARTIAL: &str = "add '--partial' to restore what there is";
         if args.partial {
-            return self.defects.extend(defects);
+            return self.defects.extend(contents.defects.iter().chain(&contents.unknown_states).cloned());
         }
-        let again = if is_of_broker {
+        let again = if contents.is_of_broker {
             ""
         } else {
             "run 'klamm backup' again, with '--cut' if it says so, if the source is still there, or "
         };
-        let rejection = |defect| format!("{defect}; {again}add '--partial' to restore what there is");
-        self.rejections.extend(defects.iter().map(rejection));
+        for defect in &contents.defects {
+            self.rejections.push(format!("{defect}; {again}{PARTIAL}"));
+        }
+        for state in &contents.unknown_states {
+            self.rejections.push(format!("{state}; leave its topic out with '--exclude', or {PARTIAL}"));
+        }
+    }
+
+    /// A gap is a loss, but needs no `--partial`: the records around it are right, and no run can fill it.
+    pub(super) fn note_gaps(&mut self) {
+        for step in self.steps.iter().filter(|step| step.action.writes_records()) {
+            for gap in &step.stored.gaps {
+                let at = usize::try_from(gap.partition).unwrap_or(usize::MAX);
+                let present = step.present.as_ref().and_then(|present| present.offsets.get(at));
+                let is_known = step.action == Action::TopUp && present.is_some_and(|it| gap.to <= it.end);
+                if !is_known {
+                    self.defects.push(gap.to_string());
+                }
+            }
+        }
     }
 
     /// A topic's retention is suspended while it is written to, or old records could be deleted meanwhile.

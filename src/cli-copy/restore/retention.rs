@@ -11,52 +11,67 @@ use klamm_types::{ByteSize, duration_of_ms, plural, print_duration, suggest};
 
 use super::{Action, Step};
 
-pub(super) const RETENTION_MS: &str = "retention.ms";
+const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 
-/// Returns warnings. If not one record would be left, and the user has not chosen the retention, it is lifted.
-pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Result<Vec<String>> {
-    let value = |key: &str| step.settings.get(key).map(String::as_str).or(kafka_default(key));
-    let limit = |key: &str| value(key)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
-    if !value(CLEANUP_POLICY).is_some_and(|policy| CleanupPolicy::parse(policy).delete) {
-        return Ok(Vec::new());
-    }
-    let name = step.stored.name();
+/// A limit by which the target would delete restored records.
+struct Exceeded {
+    key: &'static str,
+    limit: i64,
+    /// What the topic has beyond the limit.
+    surplus: String,
+}
+
+/// Lifts each limit that would delete restored records, unless the user has `chosen` it. Returns warnings.
+pub(super) fn lift(step: &mut Step, chosen: &Settings, now_ms: i64) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
-    if let Some(limit) = limit(RETENTION_BYTES).map(i64::unsigned_abs)
-        && step.bytes > limit.saturating_mul(step.stored.logs.len() as u64)
-    {
-        warnings.push(format!(
-            "topic {name} has more than its {RETENTION_BYTES} of {} a partition, so the target will delete its oldest \
-             records; '--config {RETENTION_BYTES}=-1' keeps them",
-            ByteSize(limit)
-        ));
-    }
-    let Some(limit_ms) = limit(RETENTION_MS) else { return Ok(warnings) };
-    let mut oldest = i64::MAX;
-    let mut newest = None;
-    for log in &step.stored.logs {
-        if let Some((first, last)) = log.timestamps()? {
-            oldest = oldest.min(first);
-            newest = newest.max(Some(last));
+    for Exceeded { key, limit, surplus } in exceeded_limits(step, now_ms)? {
+        let name = step.stored.name();
+        if chosen.contains_key(key) {
+            warnings.push(format!(
+                "topic {name} has {surplus}, which the target will delete; '--config {key}=-1' keeps them"
+            ));
+        } else {
+            warnings.push(format!(
+                "topic {name} has {surplus}, so it gets {key}=-1; {} lets them expire",
+                suggest!("configs set topic:{} {}={} --execute", name, key, limit)
+            ));
+            step.settings.insert(key.to_owned(), "-1".to_owned());
         }
     }
-    let horizon_ms = now_ms.saturating_sub(limit_ms);
-    let retention = print_duration(duration_of_ms(limit_ms));
-    if may_lift && newest.is_some_and(|newest| newest < horizon_ms) {
-        warnings.push(format!(
-            "all records of topic {name} are older than its retention of {retention}, so it gets \
-             {RETENTION_MS}=-1; {} lets them expire",
-            suggest!("configs set topic:{} {}={} --execute", name, RETENTION_MS, limit_ms)
-        ));
-        step.settings.insert(RETENTION_MS.to_owned(), "-1".to_owned());
-    } else if oldest < horizon_ms {
-        warnings.push(format!(
-            "topic {name} has records older than its retention of {retention}, which the target will delete; \
-             '--config {RETENTION_MS}=-1' keeps them"
-        ));
-    }
     Ok(warnings)
+}
+
+fn exceeded_limits(step: &Step, now_ms: i64) -> anyhow::Result<Vec<Exceeded>> {
+    let value = |key: &str| step.settings.get(key).map(String::as_str).or(kafka_default(key));
+    let limit = |key: &str| value(key)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
+    let mut exceeded = Vec::new();
+    if !value(CLEANUP_POLICY).is_some_and(|policy| CleanupPolicy::parse(policy).delete) {
+        return Ok(exceeded);
+    }
+    if let Some(limit) = limit(RETENTION_BYTES) {
+        let mut largest = 0_u64;
+        for log in &step.stored.logs {
+            largest = largest.max(log.size_bytes()?);
+        }
+        if largest > limit.unsigned_abs() {
+            let size = ByteSize(limit.unsigned_abs());
+            let surplus = format!("records beyond its retention of {size} a partition");
+            exceeded.push(Exceeded { key: RETENTION_BYTES, limit, surplus });
+        }
+    }
+    if let Some(limit) = limit(RETENTION_MS) {
+        let mut oldest_ms = i64::MAX;
+        for log in &step.stored.logs {
+            oldest_ms = oldest_ms.min(log.first_timestamp_ms()?.unwrap_or(i64::MAX));
+        }
+        if oldest_ms < now_ms.saturating_sub(limit) {
+            let age = print_duration(duration_of_ms(limit));
+            let surplus = format!("records older than its retention of {age}");
+            exceeded.push(Exceeded { key: RETENTION_MS, limit, surplus });
+        }
+    }
+    Ok(exceeded)
 }
 
 /// A message for each setting of an existing topic by which it deletes what the source kept, unless the user has `given` it.

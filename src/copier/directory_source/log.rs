@@ -258,7 +258,7 @@ impl StoredLog {
     }
 
     /// Whether compaction has removed records from `offset` on. Damage ends the search.
-    pub fn is_compacted_from(&self, offset: Offset) -> bool {
+    fn is_compacted_from(&self, offset: Offset) -> bool {
         let mut next = offset.max(self.offsets.start);
         let mut batches = self.read_from(next);
         loop {
@@ -280,10 +280,15 @@ impl StoredLog {
         Ok(reader.cleanable_end()? > offsets.end.max(before) && self.is_compacted_from(offset))
     }
 
-    /// Whether records after the time of `--until` may have replaced earlier ones, in a log that a cleaner works on.
-    pub fn may_be_compacted_past_cut(&self) -> bool {
-        let is_past = self.cleanable_end.is_some_and(|end| end > self.offsets.end);
-        self.is_cut() && is_past && self.is_compacted_from(Offset::ZERO)
+    /// Whether records after the time of `--until` may have replaced earlier ones. A backup had its records below `copied` before
+    /// there were such records.
+    pub fn may_be_compacted_past_cut(&self, copied: Offset) -> bool {
+        let first_in_doubt = match self.cleanable_end {
+            // The cleaner has not seen the later records. Holes in the active segment come from another cluster.
+            Some(end) if end <= self.offsets.end => end,
+            _ => copied,
+        };
+        self.is_cut() && self.is_compacted_from(first_in_doubt)
     }
 
     /// Whether its first batch begins at `offset`, which may be before its start.
@@ -354,8 +359,8 @@ impl StoredLog {
         chunk.map(|chunk| BatchHeader::parse(&chunk).map_err(|why| self.batch_error(offset, why))).transpose()
     }
 
-    /// The timestamps of the first batch and of the newest record, by which retention would go.
-    pub fn timestamps(&self) -> Result<Option<(i64, i64)>, ReadError> {
+    /// The timestamp by which retention would delete the first batch.
+    pub fn first_timestamp_ms(&self) -> Result<Option<i64>, ReadError> {
         let mut newest = None;
         for (reader, _) in self.parts() {
             let found = match reader.max_timestamp() {
@@ -370,7 +375,7 @@ impl StoredLog {
         let Some(newest) = newest.map(|ms| ms.min(self.until_ms.unwrap_or(ms))) else { return Ok(None) };
         let start = self.parts().next().map_or(self.offsets.start, |(_, offsets)| offsets.start);
         let first = self.header_at(start)?.map(|header| header.max_timestamp_ms);
-        Ok(Some((first.filter(|ms| *ms >= 0).unwrap_or(newest), newest)))
+        Ok(Some(first.filter(|ms| *ms >= 0).unwrap_or(newest)))
     }
 
     /// An upper bound for the bytes in `offsets`: the size of the segments that they are in.

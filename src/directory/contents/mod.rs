@@ -5,7 +5,7 @@ mod backup;
 mod plain;
 mod tiered;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
@@ -13,7 +13,7 @@ use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, Selection, whole_t
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, TopicName, Uuid, plural, suggest};
+use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural, suggest};
 use serde::Serialize;
 
 pub use crate::findings::time_text;
@@ -84,10 +84,14 @@ pub struct Contents {
     pub warnings: Vec<String>,
     /// Why topics would be restored without records or groups that a backup should have.
     pub defects: Vec<String>,
+    /// Why compacted partitions cannot be restored as they were at the time of `--until`.
+    pub unknown_states: Vec<String>,
     /// The offsets of groups that changed between the runs around the time of `--until`.
     pub group_choices: Vec<GroupChoice>,
-    /// By topic and partition, what the last run before that time had copied.
-    earlier_ends: BTreeMap<TopicName, Vec<Offset>>,
+    /// What the backup had copied of compacted partitions before they had records after that time.
+    earlier_ends: BTreeMap<TopicPartition, Offset>,
+    /// The topics that are compacted now, but were not in the last run before that time.
+    compacted_since: BTreeSet<TopicName>,
 }
 
 /// The group was somewhere between these two offsets at the chosen time.
@@ -157,8 +161,15 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
             ));
         }
         contents.warnings.extend(earlier_records_cut_off(stored));
-        let ends = contents.earlier_ends.get(stored.name()).map(Vec::as_slice).unwrap_or_default();
-        contents.warnings.extend(unknown_state(stored, ends));
+        contents.unknown_states.extend(unknown_states(stored, &contents.earlier_ends));
+        if contents.compacted_since.contains(stored.name()) {
+            stored.topic.keep_everything();
+            contents.warnings.push(format!(
+                "topic {} was not yet compacted in the last run before the time of '--until', so it is restored without \
+                 compaction and retention, unless '--config' sets them",
+                stored.name()
+            ));
+        }
     }
     Ok(contents)
 }
@@ -176,20 +187,24 @@ fn earlier_records_cut_off(stored: &StoredTopic) -> impl Iterator<Item = String>
     })
 }
 
-/// A warning for each partition in which later records may have replaced those of the chosen time before they were copied.
-/// `copied` has the ends of what had been copied by that time.
-fn unknown_state(stored: &StoredTopic, copied: &[Offset]) -> Vec<String> {
-    let cut =
-        stored.partitions().enumerate().filter(|(_, (_, log))| stored.topic.is_compacted() && log.is_cut());
-    let compacted =
-        cut.filter(|(at, (_, log))| log.is_compacted_from(copied.get(*at).copied().unwrap_or_default()));
-    let warning = |(_, (partition, _))| {
-        format!(
-            "{partition} was compacted before it was copied, so its state at the time of '--until' is not known: a key \
-             that was written again later may have an older value, or none"
-        )
-    };
-    compacted.map(warning).collect()
+/// The partitions that `--until` has cut, if compaction may apply to them.
+fn cut_and_compacted(stored: &StoredTopic) -> impl Iterator<Item = (TopicPartition, &StoredLog)> {
+    let may_be_compacted = stored.topic.is_compacted() || stored.topic.settings.is_none();
+    stored.partitions().filter(move |(_, log)| may_be_compacted && log.is_cut())
+}
+
+/// A message for each partition in which later records may have replaced those of the chosen time before they were copied.
+fn unknown_states(stored: &StoredTopic, earlier_ends: &BTreeMap<TopicPartition, Offset>) -> Vec<String> {
+    let mut messages = Vec::new();
+    for (partition, log) in cut_and_compacted(stored) {
+        if log.may_be_compacted_past_cut(earlier_ends.get(&partition).copied().unwrap_or_default()) {
+            messages.push(format!(
+                "{partition} was compacted before it was copied, so its state at the time of '--until' is not known: a \
+                 key that was written again later may have an older value, or none"
+            ));
+        }
+    }
+    messages
 }
 
 /// Records or groups that a bucket should have are lost, as the findings say.

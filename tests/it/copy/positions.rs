@@ -225,10 +225,12 @@ fn until_names_the_groups_and_the_keys_that_it_cannot_know() {
     });
     site.must("klamm backup safe $A");
     let restore = format!("klamm restore safe --until {} $B", time.trim());
+    assert!(site.run(&format!("{restore} --execute")).failed(1).contains("k-0 was compacted"));
+    let restore = format!("{restore} --exclude k");
     let plan = site.run(&format!("{restore} --json"));
     let choice = &plan.json()[0]["group_choices"][0];
     assert_eq!((&choice["earlier_offset"], &choice["later_offset"]), (&4.into(), &10.into()));
-    assert!(plan.err.contains("may repeat 6 records") && plan.err.contains("k-0 was compacted"), "{plan:?}");
+    assert!(plan.err.contains("may repeat 6 records"), "{plan:?}");
     site.must(&format!("{restore} --earlier-offsets --execute"));
     assert_eq!(site.must("klamm consume t -g g -c 1 $B"), "5\n");
 }

@@ -196,13 +196,17 @@ impl Reader<'_> {
     fn compare_with_earlier_run(&self, contents: &mut Contents) -> anyhow::Result<()> {
         let Some(until_ms) = self.choice.until_ms else { return Ok(()) };
         let before = until::run_before(self.backup, until_ms)?;
+        if let Some(before) = &before {
+            contents.earlier_ends = until::ends_before_cuts(self.backup, before.number, &contents.topics)?;
+        }
+        until::forget_later_gaps(self.backup, before.as_ref(), until_ms, &mut contents.topics)?;
         if before.as_ref().is_some_and(|before| before.number > self.run.number) {
             return Ok(());
         }
         let mut topics = std::mem::take(&mut contents.topics);
         for stored in &mut topics {
-            if let Some(before) = &before {
-                contents.earlier_ends.insert(stored.name().clone(), until::ends_in(before, stored));
+            if before.as_ref().is_some_and(|before| until::is_compacted_since(before, stored)) {
+                contents.compacted_since.insert(stored.name().clone());
             }
             until::compare_groups(stored, before.as_ref(), self.choice.takes_earlier_offsets, contents);
         }

@@ -197,6 +197,9 @@ fn a_gap_is_reported_and_keep_drops_a_topic_that_the_source_has_deleted() {
     let count = scene.in_bucket("count t gone");
     assert_eq!((count.code, count.out.as_str()), (Some(3), "22\n"));
     assert!(scene.run("backup --status s3://b/p").succeeded().contains("t-0 has a gap"));
+    let download = tempfile::tempdir().unwrap();
+    let restore = format!("restore s3://b/p --execute -d {}", download.path().display());
+    assert!(scene.run(&restore).failed(3).contains("t-0 has a gap"));
     scene.at_source("backup s3://b/p --keep 1ms").succeeded();
     assert!(!scene.in_bucket("topics list").succeeded().contains("gone"));
     assert!(scene.unnamed_keys().iter().any(|key| key.contains("/gone-0.") && key.ends_with(".log")));

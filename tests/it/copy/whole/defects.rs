@@ -88,10 +88,14 @@ fn a_gap_with_fewer_offsets_than_open_transactions_has_the_partition_copied_agai
     assert_eq!(backup.values("old.1.t --uncommitted"), "aborted committed");
 }
 
+fn serve(dir: &TempDir) -> Server {
+    Server::at(dir.path(), &["--listen", "127.0.0.1:0"])
+}
+
 /// A stopped broker's directory, in which `write` has given each batch of `t` a segment, without that of offset `lost`.
 fn directory_without_segment(lost: i64, write: impl FnOnce(&Server)) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    let source = Server::at(dir.path(), &[]);
+    let source = serve(&dir);
     at(&source, "topics create t --config segment.ms=1").succeeded();
     write(&source);
     source.stop();
@@ -112,7 +116,7 @@ fn copies_stop_at_a_marker_that_the_source_has_lost_until_it_is_repaired() {
         produce(source, "t -K : --transactional-id x", "k:later");
         eventually_blocking("the commit is visible", || values(source, "t") == "kept later");
     });
-    let source = Server::at(dir.path(), &[]);
+    let source = serve(&dir);
     let backup = Backup::new();
     let target = broker("");
     for _ in 0..2 {
@@ -123,7 +127,7 @@ fn copies_stop_at_a_marker_that_the_source_has_lost_until_it_is_repaired() {
     source.stop();
 
     run(command("verify --repair").arg(dir.path()));
-    let source = Server::at(dir.path(), &[]);
+    let source = serve(&dir);
     backup.run(&source, "").succeeded();
     mirror(&source, &target, "run --once").succeeded();
     assert_eq!([backup.values("t"), values(&target, "t")], ["kept later"; 2]);
@@ -135,10 +139,27 @@ fn a_backup_warns_of_a_lost_segment_that_interrupts_no_transaction_and_goes_on()
         ["kept", "lost", "later"].into_iter().for_each(|value| produce(source, "t", value));
     });
     let backup = Backup::new();
-    assert!(
-        backup.run(&Server::at(dir.path(), &[]), "").failed(0).contains("missing in the source at offset 1")
-    );
+    assert!(backup.run(&serve(&dir), "").failed(0).contains("missing in the source at offset 1"));
     assert_eq!(backup.values("t -o 2"), "later");
+}
+
+#[test]
+fn each_restore_that_copies_a_gap_reports_the_loss() {
+    let home = Home::new();
+    home.produce("t -d d", "a");
+    home.run("backup b -d d").succeeded();
+    home.produce("t -d d", "lost");
+    home.produce("t -d d", "c");
+    home.run("offsets trim t:0=2 --execute -d d").succeeded();
+    home.run("backup b -d d").failed(3);
+    home.run("restore b --run 1 --execute -d earlier").succeeded();
+    for target in ["-d earlier", "-d new", "--produce -d produced", "--until +1m -d later"] {
+        assert!(home.run(&format!("restore b --execute {target}")).failed(3).contains("t-0 has a gap"));
+    }
+    home.produce("t -d d", "d");
+    home.run("backup b -d d").succeeded();
+    home.run("restore b --execute -d new").succeeded();
+    assert_eq!(home.values("t -d new"), "a c d");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use nix::sys::signal::Signal;
 
 use super::*;
+use crate::support::in_process::now_ms;
 
 #[test]
 fn a_later_restore_tops_up_a_topic_that_nobody_has_written_to() {
@@ -76,6 +77,86 @@ fn a_restore_continues_only_with_the_time_that_it_began_with() {
         backup.restore(&target, &format!("{flags} {until}")).succeeded();
         assert_eq!(values(&target, "t").split(' ').count(), 8);
     }
+}
+
+const COMPACTED: &str = "--config cleanup.policy=compact --config min.cleanable.dirty.ratio=0";
+const UNKNOWN_STATE: &str = "its state at the time of '--until' is not known";
+
+fn await_removal(source: &Server, value: &str) {
+    eventually_blocking("the value is compacted away", || !values(source, "t").contains(value));
+}
+
+#[test]
+fn until_takes_a_compacted_directory_only_while_the_cleaner_has_seen_no_later_record() {
+    let [source, target] = [broker(""), broker("")];
+    at(&source, &format!("topics create t {COMPACTED}")).succeeded();
+    for (day, words) in [("01-01", "a:old a:first"), ("02-01", "b:kept"), ("02-03", "a:later")] {
+        produce(&source, &format!("t -K : --timestamp 2020-{day}"), words);
+    }
+    await_removal(&source, "old");
+    let restore = format!("restore {} t --until 2020-02-02 --execute", source.dir().display());
+    at(&target, &restore).succeeded();
+    assert_eq!(values(&target, "t"), "first kept");
+
+    produce(&source, "t -K :", "c:last");
+    await_removal(&source, "first");
+    assert!(at(&target, &format!("{restore} --as u")).failed(1).contains(UNKNOWN_STATE));
+    assert!(at(&target, &format!("{restore} --as u --partial")).failed(3).contains(UNKNOWN_STATE));
+    assert_eq!(values(&target, "u"), "kept");
+}
+
+#[test]
+fn a_restore_up_to_a_time_is_not_resumed_after_later_records_have_replaced_its_keys() {
+    let [source, target] = [broker(""), broker("")];
+    at(&source, &format!("topics create t {COMPACTED}")).succeeded();
+    for key in 0..6 {
+        let record = format!("{key}:{}", "x".repeat(20_000));
+        produce(&source, "t -K : --timestamp 2020-02-01 -X compression.type=none", &record);
+    }
+    produce(&source, "t -K : --timestamp 2020-02-01", "a:first");
+    produce(&source, "t -K : --timestamp 2020-02-03", "a:later");
+    let restore = format!("restore {} --until 2020-02-02 --execute", source.dir().display());
+    let mut first =
+        Process::start(&mut command(&format!("{restore} --throttle 10KiB -b {}", target.address())));
+    eventually_blocking("a record is restored", || at(&target, "consume t -e").out.contains('x'));
+    first.stop_with(Signal::SIGKILL);
+    produce(&source, "t -K :", "c:last");
+    await_removal(&source, "first");
+    assert!(at(&target, &restore).failed(1).contains(UNKNOWN_STATE));
+}
+
+#[test]
+fn until_undoes_a_compaction_that_was_turned_on_later() {
+    let (home, target) = (Home::new(), broker(""));
+    home.produce("t -K : -d d", "a:1 a:2");
+    home.run("backup b -d d").succeeded();
+    let until = now_ms();
+    home.run("configs set topic:t cleanup.policy=compact --execute -d d").succeeded();
+    home.run("backup b -d d").succeeded();
+    let restore = format!("restore b t --execute -b {}", target.address());
+    home.run(&format!("{restore} --until {until} --config retention.ms=7d")).succeeded();
+    home.run(&format!("{restore} --until +1m --as later")).succeeded();
+    let policies = ["topic:t", "topic:later"].map(|topic| setting(&target, topic, "cleanup.policy"));
+    assert_eq!(policies, ["delete", "compact"]);
+    assert_eq!(setting(&target, "topic:t", "retention.ms"), "604800000");
+}
+
+/// Timestamps in the future stand for the records that arrive while a run is under way.
+#[test]
+fn until_trusts_only_a_run_that_has_copied_no_later_record() {
+    let [source, target] = [broker(""), broker("")];
+    at(&source, &format!("topics create t {COMPACTED} --config segment.ms=1")).succeeded();
+    produce(&source, "t -K :", "a:old a:first");
+    produce(&source, "t -K :", "b:kept");
+    await_removal(&source, "old");
+    let timely = Backup::of(&source);
+    produce(&source, "t -K : --timestamp +40m", "a:later");
+    produce(&source, "t -K : --timestamp +50m", "c:last");
+    await_removal(&source, "first");
+    assert!(Backup::of(&source).restore(&target, "--until +20m").failed(1).contains(UNKNOWN_STATE));
+    timely.run(&source, "").succeeded();
+    timely.restore(&target, "--until +20m --config cleanup.policy=delete").succeeded();
+    assert_eq!(values(&target, "t"), "first kept");
 }
 
 #[test]

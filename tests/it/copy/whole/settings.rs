@@ -53,11 +53,33 @@ fn the_records_of_a_new_broker_stay_in_a_target_with_kafkas_retention() {
 }
 
 #[test]
+fn a_restore_lifts_each_limit_that_would_delete_some_of_its_records() {
+    for (key, limit) in [("retention.ms", "86400000"), ("retention.bytes", "100")] {
+        let home = Home::new();
+        home.produce("t --timestamp -9d -d d", "a");
+        home.produce("t -d d", "b");
+        home.run("backup b -d d").succeeded();
+        home.run(&format!("configs set topic:t {key}={limit} --execute -d d")).succeeded();
+        home.run("backup b -d d").succeeded();
+        let target = broker("");
+        for (name, flags) in [("kept", ""), ("produced", "--produce")] {
+            let said =
+                home.run(&format!("restore b t --as {name} --execute {flags} -b {}", target.address()));
+            assert!(said.failed(0).contains(&format!("so it gets {key}=-1")));
+            assert_eq!(
+                [setting(&target, &format!("topic:{name}"), key), values(&target, name)],
+                ["-1", "a b"]
+            );
+        }
+    }
+}
+
+#[test]
 fn a_served_backup_keeps_the_defaults_of_its_source() {
     let source = broker(AS_KAFKA);
     produce(&source, "t --timestamp -2d", "a b c");
     let backup = Backup::of(&source);
-    let served = Server::at(backup.path(), &STRICT.split(' ').collect::<Vec<_>>());
+    let served = Server::on(backup.0, &STRICT.split(' ').collect::<Vec<_>>());
     assert_kafkas_defaults(&served);
 }
 

@@ -101,7 +101,7 @@ impl Source {
         match (key, self.defaults.get(key).copied()) {
             ("cleanup.policy", _) => vec!["delete"],
             ("retention.ms", Some("30d")) => vec!["2592000000"],
-            // A restore lifts the retention if it would leave nothing.
+            // A restore lifts the retention if it would delete a record.
             ("retention.ms", Some("1d")) => vec!["86400000", "-1"],
             _ => vec!["-1"],
         }

@@ -28,11 +28,8 @@ fn a_backup_records_a_lost_segment_as_a_gap() {
         user.run(&format!("rm -rf w safe new; cp -a d w; rm w/t-0/{base:020}.log"), 0);
         let offsets = format!("offsets {base} to {}", base + 9);
         user.hears("klamm backup safe -d w", 3, &["has a gap", &offsets]);
-        user.hears(
-            "klamm restore safe -d new --execute && klamm verify safe && klamm verify new",
-            0,
-            &[&offsets],
-        );
+        user.hears("klamm restore safe -d new --execute", 3, &[&offsets]);
+        user.run("klamm verify safe && klamm verify new", 0);
         user.sees("klamm count t -d new", "20");
     }
 }

@@ -436,7 +436,8 @@ impl World {
             self.klamm(&format!("topics delete {} --execute {target}", self.topics()))?;
             output = self.shell.run(&line)?;
         }
-        if output.code != if line.ends_with("--partial") { 3 } else { 0 } {
+        let lacks_records = line.ends_with("--partial") || self.names_gap(&output);
+        if output.code != if lacks_records { 3 } else { 0 } {
             return Err(Violation::new("a restore fails without a reason", &output));
         }
         if is_stopped {
@@ -445,13 +446,20 @@ impl World {
         self.check(name, &backed_up, backed_up.consumed.is_some())
     }
 
+    fn names_gap(&self, restore: &Output) -> bool {
+        self.has_gap && restore.stderr.contains("has a gap")
+    }
+
     fn serve_copy(&mut self) -> Checked {
         let Some(backed_up) = self.backed_up.clone() else { return Ok(()) };
         let copy = match self.bucket {
             Some(_) => "klamm restore $safe -d served.data --execute",
             None => "cp -a safe served.data",
         };
-        self.shell.must(&format!("rm -rf served.data; {copy}"))?;
+        let output = self.shell.run(&format!("rm -rf served.data; {copy}"))?;
+        if output.code != if self.names_gap(&output) { 3 } else { 0 } {
+            return Err(Violation::new("a restore fails without a reason", &output));
+        }
         self.start_target("served")?;
         self.check_contents("served", &backed_up, backed_up.consumed.is_some())?;
         self.shell.must("klamm backup --release served.data")?;

@@ -75,7 +75,8 @@ impl World {
         let line =
             format!("restore {place} {} -r {} {settings} --execute", name(topic), self.model.cluster.nodes);
         let mut output = self.shell.run(&format!("klamm {line} $at {TIMEOUT}"))?;
-        let mut expected = 0;
+        // A trim may have come before a backup's run.
+        let mut expected = if output.stderr.contains("has a gap") { 3 } else { 0 };
         // A backup that failed leaves its topics unfinished.
         if output.code == 1 && output.stderr.contains("--partial") && self.has_had_trouble() {
             output = self.shell.run(&format!("klamm {line} --partial $at {TIMEOUT}"))?;
