@@ -105,7 +105,8 @@ fn the_registry_of_a_standby_is_read_only_until_the_promotion() {
     register(&source, "first-value").succeeded();
     let dir = tempfile::tempdir().unwrap();
     let start = || {
-        Server::at(dir.path(), &format!("{SHORT_PERIODS} {REGISTRY}").split_whitespace().collect::<Vec<_>>())
+        let flags = format!("--listen 127.0.0.1:0 {SHORT_PERIODS} {REGISTRY}");
+        Server::at(dir.path(), &flags.split_whitespace().collect::<Vec<_>>())
     };
     let serves_reads = |standby: &Server| {
         eventually_blocking("the schema arrives", || schemas(standby, "list").out.contains("first-value"));

@@ -192,7 +192,7 @@ fn a_partition_directory_is_rejected_with_the_name_of_its_log_directory() {
 #[test]
 fn a_log_that_is_trimmed_to_its_end_needs_no_producer_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    let server = crate::support::Server::at(dir.path(), &[]);
+    let server = crate::support::Server::at(dir.path(), &["--listen", "127.0.0.1:0"]);
     let mut produce = crate::support::klamm();
     crate::support::run_with_input(produce.args(["produce", "t", "-b", server.address()]), "a\n").succeeded();
     server.run(&["offsets", "trim", "t:0=end", "--execute"]).succeeded();

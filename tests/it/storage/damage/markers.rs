@@ -338,7 +338,7 @@ fn no_reader_commits_a_transaction_across_a_gap_that_may_be_a_loss() {
     ];
     for (version, is_served) in [(1, false), (2, false), (1, true), (2, true)] {
         let dir = with_possible_loss(&History::new("p 1a / 1A / 1c 1C", version), 2);
-        let _server = is_served.then(|| Server::at(dir.path(), &[]));
+        let _server = is_served.then(|| Server::at(dir.path(), &["--listen", "127.0.0.1:0"]));
         for reader in readers {
             let read = on(dir.path(), reader, "");
             assert_eq!(
