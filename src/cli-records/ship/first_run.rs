@@ -1,7 +1,7 @@
 //! `--offset end`: whether a run may skip what its files have, and what it says of that.
 //!
 //! A shell expands a pattern, and cron passes dated names of files and directories. So new arguments do not show a new log, and
-//! only a shipper that has stored nothing for the topic skips.
+//! only a shipper that has stored nothing for the topic skips. Nor does a new host name show one, since each container has its own.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,8 @@ const NAMED_FILES_MAX: usize = 3;
 pub(super) const NEW_HOST_HINT: &str = "; if only the host name is new, give every run '--shipper NAME'";
 pub(super) const DOUBT_WARNING: &str = "'--offset end' skips nothing, because this shipper has sent other files to the topic, \
     and these may continue them; to begin another log at its end, give that its own '--shipper NAME'";
+pub(super) const OTHER_HOST_WARNING: &str = "'--offset end' skips nothing, because these arguments have had a run under another \
+    host name, as in an earlier container; to begin at the end on each of several machines, give each its own '--shipper NAME'";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Run {
@@ -24,6 +26,8 @@ pub(super) enum Run {
     Later,
     /// The shipper has had runs, but none in the directories of these files.
     InDoubt,
+    /// It may have had runs under another host name.
+    OfOtherHost,
 }
 
 impl Run {
@@ -45,10 +49,14 @@ impl Run {
         let own = || stored.families.keys().map(PathBuf::as_path).chain(stored.patterns().map(Path::new));
         // It may have got its name since its last run.
         let mut of_host = stored.foreign_positions().filter(|(name, ..)| *name == shipping.host);
+        let has_run_elsewhere =
+            || shipping.patterns.iter().any(|it| stored.has_foreign_pattern(&it.absolute));
         if own().any(is_near) || of_host.any(|(_, root, _)| is_near(root)) {
             Self::Later
         } else if own().next().is_some() {
             Self::InDoubt
+        } else if !shipping.has_own_name && has_run_elsewhere() {
+            Self::OfOtherHost
         } else {
             Self::First
         }
@@ -68,7 +76,7 @@ impl Skipped {
         self.bytes += bytes;
     }
 
-    pub(super) fn warning(&self, shipping: &Shipping, stored: &Stored) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<String> {
         if self.files.is_empty() {
             return None;
         }
@@ -76,13 +84,11 @@ impl Skipped {
         if self.files.len() > NAMED_FILES_MAX {
             names.push("…".to_owned());
         }
-        let is_shipped = shipping.patterns.iter().any(|it| stored.has_foreign_pattern(&it.absolute));
         Some(format!(
-            "by '--offset end', this first run skips {} in {} ({}){}",
+            "by '--offset end', this first run skips {} in {} ({})",
             plural(self.bytes, "byte"),
             plural(self.files.len(), "file"),
-            names.join(", "),
-            if is_shipped { NEW_HOST_HINT } else { "" }
+            names.join(", ")
         ))
     }
 }

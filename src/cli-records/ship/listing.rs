@@ -328,13 +328,16 @@ fn put_in_order(root: &Path, files: &mut Vec<Found>) {
     }
 }
 
+/// `None` if there is no regular file.
+pub(super) fn unlisted_file(path: PathBuf, is_text: bool) -> Option<Found> {
+    let stamp = Stamp::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
+    Some(Found::new(path, stamp, true, is_text))
+}
+
 /// The oldest first.
 pub(super) fn unlisted_files(directory: &Path, listed: &HashSet<u64>, is_text: bool) -> Vec<Found> {
-    let found = |path: PathBuf| {
-        let stamp = Stamp::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
-        (!listed.contains(&stamp.inode)).then(|| Found::new(path, stamp, true, is_text))
-    };
-    let mut files: Vec<Found> = entries(directory).into_iter().flatten().filter_map(found).collect();
+    let found = entries(directory).into_iter().flatten().filter_map(|path| unlisted_file(path, is_text));
+    let mut files: Vec<Found> = found.filter(|file| !listed.contains(&file.stamp.inode)).collect();
     files.order_by_key(|file| file.stamp.modified_ns);
     files
 }

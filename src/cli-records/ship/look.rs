@@ -12,7 +12,7 @@ use super::compressing::Compressions;
 use super::content::{FileError, Found};
 use super::evidence::Basis;
 use super::family_look::{Entry, FamilyLook};
-use super::first_run::{DOUBT_WARNING, NEW_HOST_HINT, Run, Skipped};
+use super::first_run::{DOUBT_WARNING, NEW_HOST_HINT, OTHER_HOST_WARNING, Run, Skipped};
 use super::held::HeldFiles;
 use super::listing::{self, Listed, Listing, unlisted_files};
 use super::matching::{Candidate, Draft, Matcher};
@@ -20,7 +20,7 @@ use super::new_files::{Decision, Surroundings};
 use super::notice::Notice;
 use super::position::{Family, Position, is_current};
 use super::resemblance::{self, SentFiles};
-use super::siblings::{self, KnownFiles, Missed};
+use super::siblings::{self, KnownFiles, Missed, Originals};
 use super::store::Stored;
 
 /// A file that comes back within this time is not sent again.
@@ -96,8 +96,10 @@ pub(super) fn take(
     let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect_set();
     looking.look.is_complete = errors.is_empty();
     looking.look.notices.extend(errors.into_iter().cloned().map(Notice::Failure));
-    if run == Some(Run::InDoubt) {
-        looking.warn(DOUBT_WARNING.to_owned());
+    match run {
+        Some(Run::InDoubt) => looking.warn(DOUBT_WARNING.to_owned()),
+        Some(Run::OfOtherHost) => looking.warn(OTHER_HOST_WARNING.to_owned()),
+        Some(Run::First | Run::Later) | None => {}
     }
     let has_changed = |draft: &Draft<'_>| {
         let is_in_place = |it: &Candidate| matches!(it.position, Some((_, Basis::Inode)));
@@ -110,7 +112,7 @@ pub(super) fn take(
             return Ok(None);
         }
     }
-    looking.look.notices.extend(looking.skipped.warning(shipping, stored).map(Notice::Warning));
+    looking.look.notices.extend(looking.skipped.warning().map(Notice::Warning));
     looking.add_siblings(&listing, &mut unlisted);
     looking.add_archives(&listing);
     for family in &mut looking.look.families {
@@ -514,8 +516,8 @@ impl<'a> Looking<'a> {
             return;
         }
         let known = self.known_files(listing);
-        let mut missed: Vec<Missed> =
-            targets.values().filter_map(|targets| siblings::of_link(targets, &known)).collect();
+        let of_link = |targets| siblings::of_link(targets, &known, self.shipping.is_text);
+        let mut missed: Vec<Missed> = targets.values().filter_map(of_link).collect();
         for (root, found) in renamed {
             let beside = root.parent().and_then(|directory| unlisted.get(directory));
             missed.extend(siblings::of_renamed(root, &found, beside.map_or(&[], Vec::as_slice), &known));
@@ -529,14 +531,26 @@ impl<'a> Looking<'a> {
             missed.extend(siblings::of_lost(root, position.stamp, beside, &known));
             equal.extend(siblings::with_content_of(position, beside, &known));
         }
+        let originals = originals_in(&self.look.families, self.stored);
         let mut named = HashSet::new();
-        for (path, reason) in missed.into_iter().flat_map(Missed::with_reasons).chain(equal) {
-            if named.insert(path.clone()) {
-                self.warn(format!("{} is not sent: {reason}", path.display()));
-                self.look.passed_over.push((path, reason));
+        for unsent in missed.into_iter().flat_map(|it| it.judge(&originals)).chain(equal) {
+            if named.insert(unsent.path.clone()) {
+                self.look.notices.push(unsent.notice());
+                self.look.passed_over.push((unsent.path, unsent.reason));
             }
         }
     }
+}
+
+fn originals_in<'a>(looks: &'a [FamilyLook], stored: &'a Stored) -> Originals<'a> {
+    let mut originals = Originals::default();
+    originals.positions.extend(stored.families.values().flat_map(|family| family.positions.values()));
+    for FamilyLook { family, entries, .. } in looks {
+        originals.positions.extend(family.positions.values());
+        let unread = entries.iter().filter(|entry| family.positions[&entry.id].sent_bytes == 0);
+        originals.unread.extend(unread.map(|entry| &entry.file));
+    }
+    originals
 }
 
 /// The other shipper that has sent more of the same content than this one, although nothing shows that it is the same file.

@@ -140,7 +140,12 @@ impl<'a> Matcher<'a> {
     fn by_inode(&mut self) {
         let own = self.stored.families.values().flat_map(|family| family.positions.values());
         let foreign = self.stored.foreign_positions().map(|(.., position)| position);
-        let foreign = foreign.filter(|position| position.stamp.created_ns.is_some());
+        let in_place = self.positions_in_place();
+        let is_of_clone = |other: &Position| {
+            in_place.get(&other.id).is_some_and(|(file, position)| has_diverged(file, position, other))
+        };
+        let foreign =
+            foreign.filter(|position| position.stamp.created_ns.is_some() && !is_of_clone(position));
         // A position keeps its id when another shipper takes it, so the earlier shipper's version is out of date.
         let mut latest = HashMap::<u64, (&Position, Basis)>::new();
         let age =
@@ -179,6 +184,21 @@ impl<'a> Matcher<'a> {
             draft.unused.retain(|position| !used.contains(&position.id) && seen.insert(position.id));
             draft.unused.iter_mut().for_each(|position| *position = latest[&position.id].0);
         }
+    }
+
+    /// This shipper's positions whose inodes are listed, each with its file, by their ids.
+    fn positions_in_place(&self) -> HashMap<u64, (&'a Found, &'a Position)> {
+        let files: HashMap<u64, &Found> =
+            self.drafts.iter().flat_map(|it| &it.listed.files).map(|file| (file.stamp.inode, file)).collect();
+        let mut in_place = HashMap::new();
+        for &position in self.drafts.iter().flat_map(|draft| &draft.unused) {
+            if let Some(&file) = files.get(&position.stamp.inode)
+                && file.stamp.is_same_file(position.stamp)
+            {
+                in_place.insert(position.id, (file, position));
+            }
+        }
+        in_place
     }
 
     fn by_time(&mut self) {
@@ -231,7 +251,12 @@ impl<'a> Matcher<'a> {
                 !free.iter().any(|&(family, index)| {
                     let other = &mut self.drafts[family];
                     let candidate = &mut other.candidates[index];
-                    if !candidate.is_free() || !was_there_at_loss(&candidate.file, position) {
+                    if !candidate.is_free() {
+                        return false;
+                    }
+                    // A file that was seen in another folder may have been compressed there since.
+                    let is_later_copy = || position.is_archived && is_compression(&candidate.file, position);
+                    if !was_there_at_loss(&candidate.file, position) && !is_later_copy() {
                         return false;
                     }
                     // Logs of one name in two directories are those of two programs.
@@ -542,6 +567,18 @@ impl Draft<'_> {
             is_repeated || !candidate.offer(position, Basis::Name)
         });
     }
+}
+
+/// Whether `other` has gone on from this shipper's `position` in other lines than those of `file`. Clones of a machine have the
+/// same inodes.
+fn has_diverged(file: &Found, position: &Position, other: &Position) -> bool {
+    if other.sent_bytes <= position.sent_bytes {
+        return false;
+    }
+    if file.is_unchanged(position) && position.is_read {
+        return other.sent_bytes > position.known_bytes;
+    }
+    matches!((file.has(position), file.has(other)), (Ok(true), Ok(false)))
 }
 
 /// Where files begin alike, several positions fit. A later one counts if the file is as long, or may have grown from it.

@@ -16,6 +16,7 @@ mod ending;
 mod evidence;
 mod family_look;
 mod first_run;
+mod former_host;
 mod gaps;
 mod held;
 mod line_times;

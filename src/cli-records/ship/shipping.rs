@@ -15,7 +15,7 @@ use twox_hash::XxHash3_64;
 use super::listing::{self, Listing, Pattern};
 use super::position::Family;
 use super::store::Stored;
-use super::{name_of, records};
+use super::{former_host, name_of, records};
 use crate::write::parser::Syntax;
 use crate::write::source::with_order_hint;
 
@@ -39,6 +39,8 @@ pub(crate) struct Shipping {
     /// The name under which the positions are stored: `--shipper`, or else `host`.
     pub(super) name: String,
     pub(super) host: String,
+    /// Whether `--shipper` is given. A host's name is new in every container.
+    pub(super) has_own_name: bool,
     pub(super) follows: bool,
     pub(super) starts_over: bool,
     /// With `--offset end`, what ends a record.
@@ -68,6 +70,7 @@ impl Shipping {
             topic: topic.to_owned(),
             name: flags.name.unwrap_or(&host).to_owned(),
             host,
+            has_own_name: flags.name.is_some(),
             follows: flags.follows,
             starts_over: flags.starts_over,
             skips_to_last: flags.starts_at_end.then(|| terminator.to_vec()),
@@ -89,15 +92,21 @@ impl Shipping {
     pub(super) fn stored(&self, history: &History, starts_over: bool) -> anyhow::Result<(Stored, Listing)> {
         let mut stored = Stored::new(records::parse(history.latest(&self.topic))?, &self.name);
         let patterns: Vec<String> = self.patterns.iter().map(|pattern| pattern.absolute.clone()).collect();
-        if self.name != self.host && !patterns.iter().any(|pattern| stored.has_pattern(pattern)) {
+        let is_first_run = !patterns.iter().any(|pattern| stored.has_pattern(pattern));
+        if self.name != self.host && is_first_run {
             stored.take_over(&self.host, &patterns);
         }
         let mut listing = listing::list(&self.patterns, &stored.families, self.is_text)?;
-        if !starts_over && stored.take_unlisted(&listing, &patterns) {
-            listing = listing::list(&self.patterns, &stored.families, self.is_text)?;
-        }
         if starts_over {
             stored.forget(&listing, &patterns);
+            return Ok((stored, listing));
+        }
+        let mut has_taken = stored.take_unlisted(&listing, &patterns);
+        if is_first_run && !self.has_own_name {
+            has_taken |= former_host::take_positions(&mut stored, &listing, &patterns);
+        }
+        if has_taken {
+            listing = listing::list(&self.patterns, &stored.families, self.is_text)?;
         }
         Ok((stored, listing))
     }

@@ -7,6 +7,8 @@ use std::path::{Component, Path, PathBuf};
 use klamm_types::Order as _;
 
 use super::content::Found;
+use super::listing::unlisted_file;
+use super::notice::Notice;
 use super::position::{Position, Stamp};
 use super::wildcards;
 use crate::write::rotation;
@@ -30,25 +32,73 @@ impl KnownFiles {
 
 /// Files that are not sent, the oldest first, and a pattern that matches them.
 pub(super) struct Missed {
-    pub(super) paths: Vec<PathBuf>,
-    pub(super) pattern: String,
+    files: Vec<Found>,
+    pattern: String,
+    /// A file that is known to be one of the log's.
+    example: Option<PathBuf>,
 }
 
-impl Missed {
-    pub(super) fn with_reasons(self) -> impl Iterator<Item = (PathBuf, String)> {
-        let Self { paths, pattern } = self;
-        let reason =
-            format!("it looks like a rotated file, but no argument names it; add '{pattern}' to send it");
-        paths.into_iter().map(move |path| (path, reason.clone()))
+/// A file that is not sent.
+pub(super) struct Unsent {
+    pub(super) path: PathBuf,
+    pub(super) reason: String,
+    /// Otherwise it may be another program's file, or have only lines that were sent.
+    is_loss: bool,
+}
+
+impl Unsent {
+    pub(super) fn notice(&self) -> Notice {
+        let text = format!("{} is not sent: {}", self.path.display(), self.reason);
+        if self.is_loss { Notice::Loss(text) } else { Notice::Warning(text) }
     }
 }
 
-/// The files that have the content of a lost one under an unrelated name, each with the reason why it is not sent.
-pub(super) fn with_content_of(
-    lost: &Position,
-    beside: &[Found],
-    known: &KnownFiles,
-) -> Vec<(PathBuf, String)> {
+impl Missed {
+    pub(super) fn judge(self, originals: &Originals<'_>) -> Vec<Unsent> {
+        let Self { files, pattern, example } = self;
+        let reason =
+            format!("it looks like a rotated file, but no argument names it; add '{pattern}' to send it");
+        let judge = |file: Found| {
+            let is_of_log = example.as_ref().is_some_and(|example| has_same_form(&file.path, example));
+            let is_loss = is_of_log && originals.lack_lines_of(&file);
+            Unsent { path: file.path, reason: reason.clone(), is_loss }
+        };
+        files.into_iter().map(judge).collect()
+    }
+}
+
+/// Whether two paths are as long, or differ only in their numbers. A pattern may also match another log's, as `app-*.log` does.
+fn has_same_form(one: &Path, other: &Path) -> bool {
+    let (one, other) = (one.to_string_lossy(), other.to_string_lossy());
+    let (one, other) = (rotation::uncompressed(&one), rotation::uncompressed(&other));
+    let without_digits = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "");
+    one.len() == other.len() || without_digits(one) == without_digits(other)
+}
+
+/// What a file without a position may be a copy of.
+#[derive(Default)]
+pub(super) struct Originals<'a> {
+    pub(super) positions: Vec<&'a Position>,
+    /// The files that are about to be sent from their beginning. Their positions may not describe them yet.
+    pub(super) unread: Vec<&'a Found>,
+}
+
+impl Originals<'_> {
+    /// False for what may be a copy, also an unfinished one.
+    fn lack_lines_of(&self, file: &Found) -> bool {
+        let Ok(head @ [_, ..]) = file.head() else { return false };
+        let covers_it = |position: &&Position| {
+            position.sent_bytes > 0
+                && position.fingerprint.begins_like(head)
+                && head.len() as u64 <= position.known_bytes
+        };
+        let begins_with_it = |other: &&Found| other.head().is_ok_and(|it| it.starts_with(head));
+        !self.positions.iter().any(covers_it) && !self.unread.iter().any(begins_with_it)
+    }
+}
+
+/// The files that have the content of a lost one under an unrelated name.
+pub(super) fn with_content_of(lost: &Position, beside: &[Found], known: &KnownFiles) -> Vec<Unsent> {
     let has_it = |file: &&Found| {
         lost.has_sent()
             && file.stamp.modified_ns >= lost.stamp.kept_times()[1]
@@ -60,7 +110,8 @@ pub(super) fn with_content_of(
          with 'klamm produce'",
         lost.name, lost.sent_lines
     );
-    beside.iter().filter(has_it).map(|file| (file.path.clone(), reason.clone())).collect()
+    let unsent = |file: &Found| Unsent { path: file.path.clone(), reason: reason.clone(), is_loss: false };
+    beside.iter().filter(has_it).map(unsent).collect()
 }
 
 /// The siblings of the files to which `root` has been `renamed`.
@@ -74,26 +125,29 @@ pub(super) fn of_renamed(
     else {
         return Vec::new();
     };
-    let mut since = BTreeMap::<String, i64>::new();
-    for file in renamed {
+    let mut since = BTreeMap::<String, &Found>::new();
+    for &file in renamed {
         if let Some(pattern) = renaming_pattern(name, rotation::uncompressed(file.name())) {
-            let oldest = since.entry(pattern).or_insert(i64::MAX);
-            *oldest = file.stamp.modified_ns.min(*oldest);
+            let oldest = since.entry(pattern).or_insert(file);
+            if file.stamp.modified_ns < oldest.stamp.modified_ns {
+                *oldest = file;
+            }
         }
     }
-    let missed = |(pattern, since_ns): (String, i64)| {
+    let missed = |(pattern, oldest): (String, &Found)| {
         let matcher = glob::Pattern::new(&pattern).ok()?;
         let matches = |file: &&Found| {
             matcher.matches(rotation::uncompressed(file.name()))
                 && (has_digit(file.name()) || pattern.contains(WORD))
         };
-        let files = beside.iter().filter(matches).map(|file| (file.path.clone(), file.stamp));
-        unsent(
-            files.collect(),
-            since_ns,
-            known,
-            format!("{}/{pattern}", escape(&directory.to_string_lossy())),
-        )
+        // One that has no position is known only by its name.
+        let is_of_log = known.contains(oldest.stamp) || rotation::is_rotation_of(oldest.name(), name);
+        let missed = Missed {
+            files: beside.iter().filter(matches).cloned().collect(),
+            pattern: format!("{}/{pattern}", escape(&directory.to_string_lossy())),
+            example: is_of_log.then(|| oldest.path.clone()),
+        };
+        unsent(missed, oldest.stamp.modified_ns, known)
     };
     since.into_iter().filter_map(missed).collect()
 }
@@ -115,27 +169,22 @@ pub(super) fn of_lost(root: &Path, last_seen: Stamp, beside: &[Found], known: &K
 }
 
 /// The siblings of the files to which one link has pointed. Each of those `targets` has the time of its oldest file.
-pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &KnownFiles) -> Option<Missed> {
+pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &KnownFiles, is_text: bool) -> Option<Missed> {
     let ((since_ns, first), (_, last)) = targets.first().zip(targets.last())?;
     let pattern = common_pattern(first, last).filter(|_| first != last)?;
     let matcher = glob::Pattern::new(&pattern).ok()?;
     let paths = wildcards::find(&format!("{}*", pattern.trim_end_matches('*'))).ok()?.into_iter();
     let paths =
         paths.filter(|path| path.to_str().is_some_and(|path| matcher.matches(rotation::uncompressed(path))));
-    let stamp = |path: &Path| Some(Stamp::of(&fs::metadata(path).ok().filter(fs::Metadata::is_file)?));
-    let files = paths.filter_map(|path| stamp(&path).map(|stamp| (path, stamp)));
-    unsent(files.collect(), *since_ns, known, pattern)
+    let files = paths.filter_map(|path| unlisted_file(path, is_text)).collect();
+    unsent(Missed { files, pattern, example: Some(first.to_path_buf()) }, *since_ns, known)
 }
 
-fn unsent(
-    mut files: Vec<(PathBuf, Stamp)>,
-    since_ns: i64,
-    known: &KnownFiles,
-    pattern: String,
-) -> Option<Missed> {
-    files.retain(|(_, stamp)| stamp.size > 0 && stamp.modified_ns >= since_ns && !known.contains(*stamp));
-    files.order_by_key(|(_, stamp)| stamp.modified_ns);
-    (!files.is_empty()).then(|| Missed { paths: files.into_iter().map(|(path, _)| path).collect(), pattern })
+fn unsent(mut missed: Missed, since_ns: i64, known: &KnownFiles) -> Option<Missed> {
+    let is_unsent = |stamp: Stamp| stamp.size > 0 && stamp.modified_ns >= since_ns && !known.contains(stamp);
+    missed.files.retain(|file| is_unsent(file.stamp));
+    missed.files.order_by_key(|file| file.stamp.modified_ns);
+    (!missed.files.is_empty()).then_some(missed)
 }
 
 fn escape(text: &str) -> String {

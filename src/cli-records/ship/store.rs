@@ -209,6 +209,11 @@ impl Stored {
         self.others.entry(Subject::Written(id.to_owned())).or_default().written = Some(written);
     }
 
+    /// Those of other shippers, each with its FILE.
+    pub(super) fn foreign_families(&self) -> impl Iterator<Item = (&PathBuf, &Family)> {
+        self.foreign.iter().map(|((_, root), family)| (root, family))
+    }
+
     /// With the name of their shipper, and their FILE.
     pub(super) fn foreign_positions(&self) -> impl Iterator<Item = (&str, &Path, &Position)> {
         self.foreign.iter().flat_map(|((name, root), family)| {

@@ -109,7 +109,7 @@ CASES = {
           echo first > m/app.log; ship; rotate 10; ship
           inode=$(stat -c %i m/2026-01-10-app.log); rm m/2026-01-10-app.log; rotate 11; rotate 12
           stat -c %i m/2026-01-12-app.log | equals $inode
-          ship; grep '2026-01-12-app.log is not sent' messages; umount m
+          code=0; ship || code=$?; [ $code = 3 ]; grep '2026-01-12-app.log is not sent' messages; umount m
         done
     """,
     "ramfs, which reports no size, is not full": """

@@ -343,12 +343,12 @@ impl World {
         self.has_moved = false;
         let is_explained =
             output.code == 3 || (output.code == 1 && output.stderr.contains("left out its first"));
-        if output.code != 0 && !(is_explained && self.is_in_doubt) {
+        // The next run has the pattern, and must then send those lines.
+        let lacks_pattern = output.code == 3 && output.stderr.contains("no argument names it; add '");
+        if output.code != 0 && !lacks_pattern && !(is_explained && self.is_in_doubt) {
             return Err(Violation::new("the shipper fails without a reason", &output));
         }
         self.has_left_out |= output.stderr.contains("leaves out");
-        // With a new host and new inodes, `-o end` cannot tell this from another machine's first run.
-        let begins_again = self.host > 0 && output.stderr.contains("this first run skips");
         let count = self.files.len();
         for (index, file) in self.files.iter_mut().enumerate() {
             let is_named = |path: &String| {
@@ -357,7 +357,7 @@ impl World {
             // A file that cannot be found is named as it was last seen, and a first run names only its newest.
             let is_missed = !file.is_shipped
                 && ["are lost", "were not sent", "leaves out"].iter().any(|it| output.stderr.contains(it));
-            file.named += usize::from(is_missed || begins_again || file.path.as_ref().is_some_and(is_named));
+            file.named += usize::from(is_missed || file.path.as_ref().is_some_and(is_named));
             file.is_shipped = index + 1 < count;
         }
         let suggested = output.stderr.split("; add '").nth(1).and_then(|rest| rest.split('\'').next());

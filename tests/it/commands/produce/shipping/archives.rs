@@ -75,6 +75,16 @@ fn lines_in_a_folder_that_no_argument_names_are_a_loss_until_the_advised_pattern
 }
 
 #[test]
+fn a_log_that_is_moved_away_and_compressed_after_a_run_is_sent_once() {
+    let site = Site::new();
+    let arguments = "app.log old/[0-9]*.gz";
+    site.ship_after("mkdir old; seq 1000 > app.log", arguments, 0);
+    site.ship_after("mv app.log old/last; seq 1001 1100 > app.log", arguments, 0);
+    site.ship_after("gzip < old/last > old/1.gz; rm old/last; touch -d '+1 second' old/1.gz", arguments, 0);
+    assert!(site.shipped() == numbers(1100));
+}
+
+#[test]
 fn a_short_or_empty_log_in_such_a_folder_is_a_loss_too() {
     for (sent, archiving) in [
         (":", "gzip < l/app.log > l/old/2027-01-05.0.log.gz"),

@@ -30,7 +30,7 @@ fn a_program_that_writes_the_same_after_each_rotation_has_all_its_files_sent() {
 }
 
 #[test]
-fn a_missed_rotation_is_named_with_the_pattern_that_sends_it() {
+fn a_missed_rotation_is_a_loss_until_the_advised_pattern_sends_it() {
     for (argument, first, then, missed) in [
         (
             "now",
@@ -59,7 +59,7 @@ fn a_missed_rotation_is_named_with_the_pattern_that_sends_it() {
     ] {
         let site = Site::new();
         site.ship_after(first, argument, 0);
-        let said = site.ship_after(then, argument, 0);
+        let said = site.ship_after(then, argument, 3);
         assert!(said.contains(&format!("{missed} is not sent")), "{said}");
         let pattern = said.split('\'').nth(1).unwrap();
         assert_eq!(site.ship_after(":", &format!("{argument} {pattern}"), 0), "");
@@ -75,8 +75,25 @@ fn a_missed_rotation_is_named_although_no_known_file_shows_its_pattern() {
     ] {
         let site = Site::new();
         site.ship_after(first, "app.log", 0);
-        let said = site.ship_after(then, "app.log", 0);
+        let said = site.ship_after(then, "app.log", 3);
         assert!(said.contains("app-2.log is not sent") && said.contains("app-[0-9]*.log"), "{said}");
+    }
+}
+
+#[test]
+fn a_copy_or_another_log_among_the_rotated_names_is_no_loss() {
+    for (argument, first, then) in [
+        ("app.log", "seq 3 > app.log", "mv app.log app-1.log; : > app.log; gzip < app-1.log > app-1.log.gz"),
+        ("app.log", ": > app.log", "seq 3 >> app.log; mv app.log app-1.log; gzip -k app-1.log; : > app.log"),
+        (
+            "now",
+            "echo a > app-01.log; ln -s app-01.log now",
+            "echo b > app-error-01.log; echo c > app-02.log; ln -sfn app-02.log now",
+        ),
+    ] {
+        let site = Site::new();
+        site.ship_after(first, argument, 0);
+        assert!(site.ship_after(then, argument, 0).contains("is not sent"), "{then}");
     }
 }
 

@@ -5,6 +5,7 @@ mod compressing;
 mod contents;
 mod files;
 mod filters;
+mod hosts;
 mod runs;
 mod times;
 mod zones;
