@@ -2,7 +2,8 @@
 
 Each file system is on a loop device, and is shut down without a flush. Every command must then see every acknowledged record before a
 broker has started, and change no file; the records must also be there after a start. A case fails unless the segments alone lack some.
-A stale journal must change nothing after Apache Kafka. drivers/power_clients.py has the clients.
+A stale journal must change nothing after Apache Kafka. drivers/power_clients.py has the clients. Outside a sample, nodes also go back
+to the last release of klamm, with the changelog's step and without it.
 
 It needs root and loop devices. A sample has one case on one node, and one on three or with Apache Kafka."""
 
@@ -32,11 +33,13 @@ from harness import (
     free_ports,
     klamm,
     klamm_out,
+    run_klamm,
     shorten,
     wait_until,
 )
 from nodes import PATIENCE, Cluster, command
 from segments import end_offset
+from suites.replacing import released_binary
 
 # XFS has a minimum size. The image is sparse.
 DISK_BYTES = 512 << 20
@@ -237,8 +240,8 @@ class Machine:
         self.trial, self.disk = trial, trial.disk(trial.folder / "disk")
         self.directory, self.port = self.disk.place / "1", free_ports(2)
 
-    def serve(self) -> KlammBroker:
-        broker = KlammBroker(self.directory, *(f"--set={setting}" for setting in self.trial.settings), port=self.port)
+    def serve(self, binary: str = "") -> KlammBroker:
+        broker = KlammBroker(self.directory, *(f"--set={setting}" for setting in self.trial.settings), port=self.port, binary=binary)
         self.trial.cleanup.callback(broker.kill)
         return broker
 
@@ -265,29 +268,45 @@ def one_node(trial: Trial) -> None:
     expect_clean(machine.directory)
 
 
+class Machines:
+    """Three nodes. With acks=1, only the leader's disk must have a record, and another replica may lead afterwards."""
+
+    def __init__(self, trial: Trial) -> None:
+        self.trial, self.cluster = trial, Cluster(trial.folder / "nodes", settings=trial.settings, is_apart=False)
+        self.nodes = list(self.cluster.nodes.values())
+        self.disks = [trial.disk(node.place) for node in self.nodes]
+        trial.cleanup.callback(self.cluster.close)
+
+    def serve(self, binary: str = "") -> Cluster:
+        self.cluster.binary = binary
+        self.cluster.start()
+        return self.cluster
+
+    def lose_power(self) -> Acknowledged:
+        bootstrap = self.serve().bootstrap
+        acknowledged = write_until_power_fails(bootstrap, [node.process.pid for node in self.nodes], self.disks, self.trial.last)
+        for node, disk in zip(self.nodes, self.disks, strict=True):
+            node.kill()
+            disk.remount()
+            expect_effect(node.directory, acknowledged.without(ACKS_1).records)
+        return acknowledged
+
+
 def three_nodes(trial: Trial) -> None:
-    """With acks=1, only the leader's disk must have a record, and another replica may lead afterwards."""
-    cluster = Cluster(trial.folder / "nodes", settings=trial.settings, is_apart=False)
-    nodes = list(cluster.nodes.values())
-    disks = [trial.disk(node.place) for node in nodes]
-    trial.cleanup.callback(cluster.close)
-    cluster.start()
-    acknowledged = write_until_power_fails(cluster.bootstrap, [node.process.pid for node in nodes], disks, trial.last)
+    machines = Machines(trial)
+    acknowledged = machines.lose_power()
     replicated = acknowledged.without(ACKS_1)
     on_any_disk: Records = {}
-    for node, disk in zip(nodes, disks, strict=True):
-        node.kill()
-        disk.remount()
-        expect_effect(node.directory, replicated.records)
+    for node in machines.nodes:
         with unchanged(node.directory):
             # Without this flag, a replica is read only to the high watermark that its node has last saved.
             on_any_disk |= read_files(node.directory, replicated, "--skip-damaged")
     expect_all("the three disks together", on_any_disk, acknowledged.records)
-    cluster.start()
+    cluster = machines.serve()
     cluster.await_whole()
     expect_served(cluster.bootstrap, replicated)
     expect("the exit codes", set(cluster.stop_all().values()), {0})
-    for node in nodes:
+    for node in machines.nodes:
         expect_clean(node.directory)
     expect("faults", cluster.faults(), [])
 
@@ -314,6 +333,49 @@ def kafka_continues(trial: Trial) -> None:
     broker.stop()
     expect("the segments", fingerprints(machine.directory, "acks-*/*.log"), segments)
     expect_clean(machine.directory)
+
+
+def one_node_goes_back(trial: Trial) -> None:
+    machine = Machine(trial)
+    machine.serve(released_binary()).stop()
+    acknowledged = machine.lose_power()
+    machine.serve().stop()
+    command(released_binary(), "verify", machine.directory)
+    expect_served(machine.serve(released_binary()).bootstrap, acknowledged)
+
+
+def three_nodes_go_back(trial: Trial) -> None:
+    machines = Machines(trial)
+    machines.serve(released_binary()).stop_all()
+    acknowledged = machines.lose_power()
+    for node in machines.nodes:
+        klamm_out("verify", "--repair", node.directory)
+        command(released_binary(), "verify", node.directory)
+    cluster = machines.serve(released_binary())
+    cluster.await_whole()
+    expect_served(cluster.bootstrap, acknowledged.without(ACKS_1))
+    cluster.must("verify")
+
+
+def last_release_continues(trial: Trial) -> None:
+    """It ignores the journal, as Kafka does. The records that its logs lack must end up in `.kept` files."""
+    machine = Machine(trial)
+    acknowledged = machine.lose_power()
+    broker = machine.serve(released_binary())
+    for partition, count in enumerate((1, 1, 5_000, 5_000)):
+        klamm_out("produce", ACKS_1, "-p", partition, "-b", broker.bootstrap, given="-1 other\n" * count)
+    continued = consumed("--uncommitted", "-b", broker.bootstrap)
+    broker.stop()
+    broker = machine.serve()
+    expect("the records that this release serves", consumed("--uncommitted", "-b", broker.bootstrap), continued)
+    broker.stop()
+    expect_in("its log", "another program has used", Path(f"{machine.directory}.out").read_text())
+    saved: Records = {}
+    for path in machine.directory.glob(f"{ACKS_1}-*/*.kept"):
+        # Recovery also saves torn batches, which give exit code 3.
+        saved |= parsed(run_klamm("dump-segment", path, *FORMAT)[1])
+    due = {place: number for place, number in acknowledged.records.items() if place[0] == ACKS_1}
+    expect_all("the logs and the .kept files together", {place: continued[place] for place in due if place in continued} | saved, due)
 
 
 def in_new_folder(world: World, case: Callable[[Trial], None], system: str, last: str) -> None:
@@ -355,3 +417,8 @@ def cases(world: World, book: Book) -> None:
     for table in alone, *world.some([together, continued], 1):
         for title, *args in world.some(table, 1):
             book.case(title, in_new_folder, world, *args)
+    if world.sample is None and systems:
+        for title, case in (("one node goes back to the last release", one_node_goes_back),
+                            ("three nodes go back to the last release", three_nodes_go_back),
+                            ("what the last release has ignored of a journal is saved", last_release_continues)):
+            book.case(f"{systems[0]}: {title}", in_new_folder, world, case, systems[0], TOPICS[0])
