@@ -126,7 +126,7 @@ struct Mixing {
     comparisons: u32,
     /// Whether it has ordered or computed with something else than a number, where a number was probably meant.
     lacks_number: bool,
-    /// The first. It raises no error, so `try` and `?` do not catch it.
+    /// The first, outside of `try` and `?`.
     misorder: Option<Misorder>,
 }
 

@@ -46,24 +46,29 @@ pub(crate) fn check(query: &mut Term<'_>) -> Result<(), String> {
                 check_variable(left, right)?;
                 check_variable(right, left)?;
             }
-            other => check_operands(other)?,
+            _ => {}
         }
+        check_operands(term)?;
         open.extend(children(term));
     }
     Ok(())
 }
 
-/// Checks the conditions of `if`, `and`, `or` and `not`, and the default of `//`.
+/// Checks the conditions of `if`, `and`, `or` and `not`, what is compared with, and the default of `//`.
 fn check_operands(term: &Term<'_>) -> Result<(), &'static str> {
     match term {
         Term::IfThenElse(branches, _) => branches.iter().try_for_each(|(it, _)| check_condition(it)),
         Term::BinOp(left, BinaryOp::And | BinaryOp::Or, right) => {
-            if is_literal(left) || is_literal(right) {
+            if is_literal(right) && ends_by_comparing_with_literal(left) {
                 return Err(LONE_LITERAL);
             }
             check_condition(left)?;
             check_condition(right)
         }
+        Term::BinOp(_, BinaryOp::Cmp(_), choices) => match &**choices {
+            Term::BinOp(_, BinaryOp::Or, last) if is_literal(last) => Err(LONE_LITERAL),
+            _ => Ok(()),
+        },
         Term::BinOp(left, BinaryOp::Pipe(None), right) if matches!(**right, Term::Call("not", _)) => {
             check_condition(left)
         }
@@ -99,6 +104,13 @@ pub(crate) fn check_condition(condition: &Term<'_>) -> Result<(), &'static str> 
 
 fn is_literal(term: &Term<'_>) -> bool {
     matches!(term, Term::Num(_)) || constant_string(term).is_some()
+}
+
+fn ends_by_comparing_with_literal(mut term: &Term<'_>) -> bool {
+    while let Term::BinOp(_, BinaryOp::And | BinaryOp::Or, right) = term {
+        term = right;
+    }
+    matches!(term, Term::BinOp(_, BinaryOp::Cmp(Cmp::Eq | Cmp::Ne), right) if is_literal(right))
 }
 
 fn begins_by_comparing_literal(mut term: &Term<'_>) -> bool {

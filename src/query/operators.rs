@@ -20,15 +20,23 @@ const COMPARISONS: [(Cmp, &str); 6] = [
     (Cmp::Eq, "_eq"),
     (Cmp::Ne, "_ne"),
 ];
+/// The first four of [`COMPARISONS`] within `try` or `?`, which say that values of other types are expected.
+const TRIED_ORDERS: [&str; 4] = ["_try_lt", "_try_le", "_try_gt", "_try_ge"];
 const ARITHMETIC: [(Math, &str); 5] =
     [(Math::Add, "_add"), (Math::Sub, "_sub"), (Math::Mul, "_mul"), (Math::Div, "_div"), (Math::Rem, "_rem")];
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Plain,
+    Tried,
+}
+
 pub(crate) fn replace(query: &mut Term<'_>) {
-    let mut open = vec![query];
-    while let Some(term) = open.pop() {
+    let mut open = vec![(query, Scope::Plain)];
+    while let Some((term, scope)) = open.pop() {
         if let Term::BinOp(left, operator, right) = term
             && !is_same_in_jaq(left, operator, right)
-            && let Some(function) = function_of(operator)
+            && let Some(function) = function_of(operator, scope)
         {
             // jq runs the left operand once for each result of the right one. That decides whether a true result
             // comes before an error.
@@ -58,7 +66,9 @@ pub(crate) fn replace(query: &mut Term<'_>) {
             *term = Term::Call("_recurse", Vec::new());
         }
         replace_last_slice(term);
-        open.extend(children(term));
+        let of_first = if matches!(term, Term::TryCatch(..)) { Scope::Tried } else { scope };
+        let scopes = std::iter::once(of_first).chain(std::iter::repeat(scope));
+        open.extend(children(term).into_iter().zip(scopes));
     }
 }
 
@@ -102,22 +112,33 @@ fn is_same_in_jaq(left: &Term<'_>, operator: &BinaryOp<&str>, right: &Term<'_>) 
     matches!(operator, BinaryOp::Math(Math::Add)) && (is_literal(left) || is_literal(right))
 }
 
-fn function_of(operator: &BinaryOp<&str>) -> Option<&'static str> {
+fn function_of(operator: &BinaryOp<&str>, scope: Scope) -> Option<&'static str> {
     match operator {
-        BinaryOp::Cmp(used) => COMPARISONS.iter().find(|(known, _)| known == used).map(|(_, name)| *name),
+        BinaryOp::Cmp(used) => {
+            let index = COMPARISONS.iter().position(|(known, _)| known == used)?;
+            Some(if scope == Scope::Tried && is_order(*used) {
+                TRIED_ORDERS[index]
+            } else {
+                COMPARISONS[index].1
+            })
+        }
         BinaryOp::Math(used) => ARITHMETIC.iter().find(|(known, _)| known == used).map(|(_, name)| *name),
         _ => None,
     }
 }
 
-pub(crate) fn functions() -> [Fun<Limited>; 11] {
+pub(crate) fn functions() -> [Fun<Limited>; 15] {
     [
-        comparison::<0>(),
-        comparison::<1>(),
-        comparison::<2>(),
-        comparison::<3>(),
-        comparison::<4>(),
-        comparison::<5>(),
+        comparison::<0, false>(),
+        comparison::<1, false>(),
+        comparison::<2, false>(),
+        comparison::<3, false>(),
+        comparison::<4, false>(),
+        comparison::<5, false>(),
+        comparison::<0, true>(),
+        comparison::<1, true>(),
+        comparison::<2, true>(),
+        comparison::<3, true>(),
         arithmetic::<0>(),
         arithmetic::<1>(),
         arithmetic::<2>(),
@@ -127,7 +148,7 @@ pub(crate) fn functions() -> [Fun<Limited>; 11] {
 }
 
 /// jaq takes plain function pointers, so the operator is a constant.
-fn comparison<const INDEX: usize>() -> Fun<Limited> {
+fn comparison<const INDEX: usize, const IS_TRIED: bool>() -> Fun<Limited> {
     let run = Native::<Limited>::new(|(mut context, _)| {
         let left = context.pop_var();
         let right = context.pop_var();
@@ -137,7 +158,7 @@ fn comparison<const INDEX: usize>() -> Fun<Limited> {
             Some(other) => mixing.update(|known| Mixing {
                 comparisons: known.comparisons.saturating_add(1),
                 lacks_number: known.lacks_number || is_order(operator),
-                misorder: known.misorder.or(is_order(operator).then_some(other)),
+                misorder: known.misorder.or((is_order(operator) && !IS_TRIED).then_some(other)),
             }),
             None if is_order(operator) && is_digits(&left) && is_digits(&right) => {
                 mixing.update(|known| Mixing { lacks_number: true, ..known });
@@ -146,7 +167,7 @@ fn comparison<const INDEX: usize>() -> Fun<Limited> {
         }
         native::bome(Ok(numbers::compare_values(&left, operator, &right).into()))
     });
-    (COMPARISONS[INDEX].1, native::v(2), run)
+    (if IS_TRIED { TRIED_ORDERS[INDEX] } else { COMPARISONS[INDEX].1 }, native::v(2), run)
 }
 
 /// If one of two values is a number: the type of the other, unless that is a number too, a boolean or null.

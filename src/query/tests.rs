@@ -43,13 +43,13 @@ fn verdict(query: &str, value: &str) -> Result<Verdict, QueryError> {
 }
 
 #[test]
-fn ordering_another_type_against_a_number_is_noticed_also_within_try() {
+fn ordering_another_type_against_a_number_is_noticed_unless_it_is_tried() {
     for (query, expected) in [
         (".text > 1", Some(Misorder::String)),
         ("1 <= .list", Some(Misorder::Array)),
         ("any(.[]; objects < 1)", Some(Misorder::Object)),
         ("try error catch .text > 1", Some(Misorder::String)),
-        ("(.text > 1)?", Some(Misorder::String)),
+        ("(.text > 1)?", None),
         (".text == 1 or .missing > 1 or .text > \"1\"", None),
         ("(.text | tonumber) > 1", None),
     ] {
@@ -150,6 +150,7 @@ fn a_test_that_cannot_mean_what_it_says_is_refused() {
         ("(.a = 1) | not", "assigns"),
         ("{b: (if .a = 1 then 1 end)}", "assigns"),
         (".a == 1 or 2", "by itself"),
+        (".b and .a == 1 or 2 or 3", "by itself"),
         (r#".a == ("x" or "y")"#, "by itself"),
         ("select(.a == 1, 2)", "by itself"),
         (".a // 0 > 100", "parentheses"),
@@ -166,6 +167,7 @@ fn a_test_that_cannot_mean_what_it_says_is_refused() {
         ".a = 1 | .a == .b",
         "(.a = 1) == .b",
         ".a == (1, 2) or true",
+        ".a and 1",
         "(.a // 0) > 100",
         ".a // .b > 100",
         "any(keys[] as $key | $key == 0; .)",

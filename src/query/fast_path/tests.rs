@@ -209,7 +209,7 @@ fn fill(form: &str, left: &str, right: &str) -> String {
     WORDS.replace_all(form, term).into_owned()
 }
 
-/// Generated queries have what would be refused as a mistake, such as `.a or 1`.
+/// Generated queries have what would be refused as a mistake, such as `.a == 1 or 2`.
 fn unchecked(text: &str) -> Query {
     Query::analyzed(text, crate::compile::parse(text).unwrap()).unwrap()
 }

@@ -45,8 +45,7 @@ def table() -> Iterator[Row]:
 def differences(jq: str, row: Row, topic: str, directory: Path) -> list[str]:
     program = WRAPPED.format(row.program)
     code, ours, errors = run_klamm("consume", topic, "-e", "-d", directory, "--jq", program)
-    # jq's order of types holds, but a result that rests on it is reported.
-    if code != int(b"with a number, and in jq" in errors):
+    if code != 0:
         raise Mismatch(f"klamm cannot run {row.program}: {errors.decode()}")
     theirs = subprocess.run([jq, "-rc", program], input="\n".join(row.inputs), capture_output=True, text=True, timeout=60)
     if theirs.returncode != 0:

@@ -174,7 +174,7 @@ fn ordering_another_type_against_a_number_fails_in_every_flag() {
             );
         }
         assert_eq!(target.run(&["count", topic, "--where", "(.n | tonumber?) > 100"]).succeeded(), "1\n");
-        target.run(&["count", topic, "--where", "(.n > 100)?"]).failed(1);
+        target.run(&["count", topic, "--where", "(.n > 100)?"]).succeeded();
         let erased = target.run(&["erase", topic, "--where", ".n > 100"]);
         assert!(erased.code == Some(1) && erased.out.contains("offset 2 (kept"), "{erased:?}");
     }
