@@ -5199,7 +5199,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__alter)
-            opts="-p -b -d -F -X -h --internal --partitions --replica-assignment --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-p -b -d -F -X -h --internal --partitions --replica-assignment --dry-run --validate-only --execute --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

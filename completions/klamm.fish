@@ -679,6 +679,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l internal -d 'Include internal topics, such as __consumer_offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l validate-only -l dry-run -d 'Only validate the request; do not add partitions'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l execute -d 'Also add partitions to a compacted topic with records, or an internal one; without this, such a topic gives exit code 1'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l json -d 'Print one JSON object per topic'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
