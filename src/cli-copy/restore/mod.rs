@@ -30,7 +30,7 @@ use klamm_directory::paths::{keep_source, split};
 use klamm_directory::{CopyOptions, Directory};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::{RealDisk, rescue};
-use klamm_types::{Clock as _, SystemClock, TopicName, Uuid};
+use klamm_types::{Clock as _, Offset, SystemClock, TopicName, Uuid};
 use plan::Plan;
 use serde::Serialize;
 use target_state::Present;
@@ -331,5 +331,19 @@ struct Step {
 impl Step {
     fn present_id(&self) -> Uuid {
         self.present.as_ref().map_or(Uuid::ZERO, |present| present.id)
+    }
+
+    /// For a top-up, an offset of the source below which finished restores have copied a partition. Otherwise `None`.
+    fn restored_end(&self, partition: usize) -> Option<Offset> {
+        let end = self.present.as_ref()?.offsets.get(partition)?.end;
+        if self.action == Action::TopUp {
+            return Some(Offset(end));
+        }
+        if self.action != Action::Resume || self.inspection.interrupted().is_some() {
+            return None;
+        }
+        // Each record that was produced again had at least one offset in the source.
+        let produced = end - self.inspection.base_of(partition)?;
+        Some(Offset(self.stored.logs.get(partition)?.offsets.start.0 + produced))
     }
 }

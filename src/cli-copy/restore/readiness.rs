@@ -15,8 +15,8 @@ use klamm_protocol::ApiKey;
 use klamm_security::authorization::Operation;
 use klamm_types::Collect as _;
 
+use super::Args;
 use super::plan::Plan;
-use super::{Action, Args};
 
 impl Plan {
     pub(super) fn check_defects(&mut self, args: &Args, contents: &Contents) {
@@ -41,9 +41,8 @@ impl Plan {
     pub(super) fn note_gaps(&mut self) {
         for step in self.steps.iter().filter(|step| step.action.writes_records()) {
             for gap in &step.stored.gaps {
-                let at = usize::try_from(gap.partition).unwrap_or(usize::MAX);
-                let present = step.present.as_ref().and_then(|present| present.offsets.get(at));
-                let is_known = step.action == Action::TopUp && present.is_some_and(|it| gap.to <= it.end);
+                let restored_end = usize::try_from(gap.partition).ok().and_then(|at| step.restored_end(at));
+                let is_known = restored_end.is_some_and(|end| gap.to <= end.0);
                 if !is_known {
                     self.defects.push(gap.to_string());
                 }

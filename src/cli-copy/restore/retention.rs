@@ -7,7 +7,7 @@ use klamm_config::{
 };
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
-use klamm_types::{ByteSize, duration_of_ms, plural, print_duration, suggest};
+use klamm_types::{ByteSize, Offset, duration_of_ms, plural, print_duration, suggest};
 
 use super::{Action, Step};
 
@@ -61,17 +61,26 @@ fn exceeded_limits(step: &Step, now_ms: i64) -> anyhow::Result<Vec<Exceeded>> {
         }
     }
     if let Some(limit) = limit(RETENTION_MS) {
-        let mut oldest_ms = i64::MAX;
-        for log in &step.stored.logs {
-            oldest_ms = oldest_ms.min(log.first_timestamp_ms()?.unwrap_or(i64::MAX));
-        }
-        if oldest_ms < now_ms.saturating_sub(limit) {
+        if oldest_timestamp_ms(step, limit)? < now_ms.saturating_sub(limit) {
             let age = print_duration(duration_of_ms(limit));
             let surplus = format!("records older than its retention of {age}");
             exceeded.push(Exceeded { key: RETENTION_MS, limit, surplus });
         }
     }
     Ok(exceeded)
+}
+
+/// Of the records that a retention of `limit_ms` would newly apply to. Those of an earlier restore go on expiring as they did.
+fn oldest_timestamp_ms(step: &Step, limit_ms: i64) -> anyhow::Result<i64> {
+    let own = step.present.as_ref().and_then(|present| present.settings.get(RETENTION_MS));
+    let present = own.map(String::as_str).or(kafka_default(RETENTION_MS));
+    let is_unchanged = present.and_then(|it| it.parse::<i64>().ok()) == Some(limit_ms);
+    let mut oldest_ms = i64::MAX;
+    for (partition, log) in step.stored.logs.iter().enumerate() {
+        let from = step.restored_end(partition).filter(|_| is_unchanged).unwrap_or(Offset::ZERO);
+        oldest_ms = oldest_ms.min(log.first_timestamp_ms(from)?.unwrap_or(i64::MAX));
+    }
+    Ok(oldest_ms)
 }
 
 /// A message for each setting of an existing topic by which it deletes what the source kept, unless the user has `given` it.

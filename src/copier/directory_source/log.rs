@@ -359,8 +359,11 @@ impl StoredLog {
         chunk.map(|chunk| BatchHeader::parse(&chunk).map_err(|why| self.batch_error(offset, why))).transpose()
     }
 
-    /// The timestamp by which retention would delete the first batch.
-    pub fn first_timestamp_ms(&self) -> Result<Option<i64>, ReadError> {
+    /// The timestamp by which retention would delete the first batch from `offset` on.
+    pub fn first_timestamp_ms(&self, offset: Offset) -> Result<Option<i64>, ReadError> {
+        if offset >= self.offsets.end {
+            return Ok(None);
+        }
         let mut newest = None;
         for (reader, _) in self.parts() {
             let found = match reader.max_timestamp() {
@@ -374,7 +377,7 @@ impl StoredLog {
         }
         let Some(newest) = newest.map(|ms| ms.min(self.until_ms.unwrap_or(ms))) else { return Ok(None) };
         let start = self.parts().next().map_or(self.offsets.start, |(_, offsets)| offsets.start);
-        let first = self.header_at(start)?.map(|header| header.max_timestamp_ms);
+        let first = self.header_at(start.max(offset))?.map(|header| header.max_timestamp_ms);
         Ok(Some(first.filter(|ms| *ms >= 0).unwrap_or(newest)))
     }
 

@@ -158,7 +158,9 @@ fn each_restore_that_copies_a_gap_reports_the_loss() {
     }
     home.produce("t -d d", "d");
     home.run("backup b -d d").succeeded();
-    home.run("restore b --execute -d new").succeeded();
+    for target in ["-d new", "--produce -d produced"] {
+        home.run(&format!("restore b --execute {target}")).succeeded();
+    }
     assert_eq!(home.values("t -d new"), "a c d");
 }
 

@@ -75,6 +75,24 @@ fn a_restore_lifts_each_limit_that_would_delete_some_of_its_records() {
 }
 
 #[test]
+fn a_top_up_lifts_the_retention_only_for_the_records_that_it_adds() {
+    for flags in ["", "--produce"] {
+        let [source, target] = [broker(AS_KAFKA), broker(AS_KAFKA)];
+        produce(&source, "t --timestamp -9d", "a");
+        produce(&source, "t", "b");
+        let backup = Backup::of(&source);
+        backup.restore(&target, flags).succeeded();
+        at(&target, "configs unset topic:t retention.ms --execute").succeeded();
+        for (age, retention_ms) in [("-1d", "604800000"), ("-8d", "-1")] {
+            produce(&source, &format!("t --timestamp {age}"), "c");
+            backup.run(&source, "").succeeded();
+            backup.restore(&target, flags).succeeded();
+            assert_eq!(setting(&target, "topic:t", "retention.ms"), retention_ms, "{flags}");
+        }
+    }
+}
+
+#[test]
 fn a_served_backup_keeps_the_defaults_of_its_source() {
     let source = broker(AS_KAFKA);
     produce(&source, "t --timestamp -2d", "a b c");
