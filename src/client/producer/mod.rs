@@ -193,6 +193,11 @@ impl Producer {
         self.send_event(Event::SetWaitPolicy(policy));
     }
 
+    /// Lets the [`WaitPolicy`] outlast a refusal also before the broker has accepted a batch.
+    pub fn expect_permission(&mut self) {
+        self.send_event(Event::ExpectPermission);
+    }
+
     /// Reports every record that has no outcome yet as timed out, without waiting for responses. Nothing is sent afterward.
     pub fn give_up(&mut self) {
         self.send_open();

@@ -607,6 +607,9 @@ impl Receiver for Sender<'_> {
 
 fn configure(producer: &mut Producer, options: &SendOptions, limit: SizeLimit) {
     producer.halt_on_fatal_error();
+    if options.waits {
+        producer.expect_permission();
+    }
     producer.report_throttling(|broker| {
         warn_directly(format_args!(
             "broker {broker} is throttling this client because of a quota; sending more slowly"

@@ -5,9 +5,10 @@ use std::time::Duration;
 use klamm_protocol::ErrorCode;
 
 use super::super::delivery::{DeliveryCause, ProducerNotice, WaitCause};
+use super::super::error_codes::is_being_restored;
 use super::Sender;
 use crate::denial::not_authorized_message;
-use crate::error::ClientError;
+use crate::error::{BrokerError, ClientError};
 use crate::options::waits::REPORT_SILENCE_AFTER;
 
 /// How long records wait before that is reported: on a full disk, after a failed attempt, and otherwise.
@@ -33,6 +34,8 @@ pub enum WaitPolicy {
 #[derive(Default)]
 pub(super) struct Outage {
     policy: WaitPolicy,
+    /// Whether a refusal is taken for a passing one: the broker has accepted a batch, or the caller has said so.
+    pub(super) expects_permission: bool,
     /// The start of the wait that has been reported, until it ends.
     reported_since: Option<Duration>,
     /// The last error since a batch was acknowledged.
@@ -65,7 +68,8 @@ impl Sender {
         matches!(self.outage.policy, WaitPolicy::BrokerAndSpace | WaitPolicy::Unlimited)
     }
 
-    /// Whether records wait after `code`, until a permission is granted or a read-only topic becomes writable.
+    /// Whether records wait after `code`, until a permission is granted or a read-only topic becomes writable. See
+    /// [`Self::first_refusal`] for the exception.
     pub(super) fn outlasts_refusal(&self, code: Option<ErrorCode>) -> bool {
         use ErrorCode::{ClusterAuthorizationFailed, PolicyViolation, TopicAuthorizationFailed};
         // A transaction would time out, so its owner has to wait.
@@ -73,6 +77,16 @@ impl Sender {
             return false;
         }
         matches!(code, Some(TopicAuthorizationFailed | ClusterAuthorizationFailed | PolicyViolation))
+    }
+
+    /// The fatal error for a refusal before any batch was accepted. That is usually the wrong user or address, and a wait
+    /// would hang a cron job whose input is larger than the buffer.
+    pub(super) fn first_refusal(&self, code: ErrorCode, why: &str) -> Option<DeliveryCause> {
+        if self.outage.expects_permission || is_being_restored(code, why) {
+            return None;
+        }
+        let error = BrokerError { code, about: String::new(), message: Some(why.to_owned()) };
+        Some(DeliveryCause::Unavailable(error.into()))
     }
 
     pub(super) fn denial_of(&self, topic: usize) -> String {
@@ -139,6 +153,7 @@ impl Sender {
     pub(super) fn note_progress(&mut self, queue: usize) {
         let now = self.now();
         self.routes[queue].progress_at = now;
+        self.outage.expects_permission = true;
         if let Some(since) = self.outage.reported_since {
             if self.active.iter().any(|&other| other != queue && self.stalled_at(other) <= now) {
                 return;

@@ -39,6 +39,9 @@ impl Sender {
                     route.queue.set_producer_id(identity);
                 }
             }
+            Err(error) if self.outlasts_refusal(error.code()) && !self.outage.expects_permission => {
+                self.fail_waiting(|_| true, &DeliveryCause::Unavailable(error));
+            }
             Err(error) if error.is_retriable() || self.outlasts_refusal(error.code()) => {
                 self.outage.last_failure = Some(error.to_string());
                 let failures = failures + 1;

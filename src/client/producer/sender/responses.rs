@@ -127,7 +127,10 @@ impl Sender {
                 ErrorCode::TopicAuthorizationFailed => self.denial_of(self.routes[queue].topic),
                 _ => message.unwrap_or_else(|| code.message().to_owned()),
             };
-            return self.retry(queue, id, Outcome::Retry { maybe_written: false, why });
+            return match self.first_refusal(code, &why) {
+                Some(cause) => self.fail(queue, id, cause, false),
+                None => self.retry(queue, id, Outcome::Retry { maybe_written: false, why }),
+            };
         }
         if is_stale_metadata(code) {
             self.routes[queue].leader = None;

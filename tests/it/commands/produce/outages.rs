@@ -72,16 +72,19 @@ fn a_topic_that_an_open_pipe_names_in_an_outage_is_waited_for() {
 }
 
 #[test]
-fn an_open_pipe_waits_for_a_permission_and_a_closed_one_does_not() {
+fn an_open_pipe_waits_for_a_permission_that_it_has_had() {
     let dir = tempfile::tempdir().unwrap();
     let authorizer = format!("authorizer.class.name={STANDARD_AUTHORIZER}");
     let broker = Server::on(dir, &["--set", &authorizer, "--set", "allow.everyone.if.no.acl.found=true"]);
     let acls = |line: &str| broker.run(&words(&format!("acls {line}"))).succeeded();
     broker.run(&words("topics create t")).succeeded();
     acls("allow ANONYMOUS describe topic:t");
-    let mut producer = produce(broker.address(), "-X metadata.max.age.ms=100");
-    producer.wait_for_log("without a limit");
+    assert!(produce(broker.address(), "").wait().failed(1).contains("acls allow ANONYMOUS write topic:t"));
+    let mut patient = produce(broker.address(), "--wait");
+    patient.wait_for_log("without a limit");
     acls("allow ANONYMOUS write topic:t");
+    patient.finish().succeeded();
+    let mut producer = produce(broker.address(), "-X metadata.max.age.ms=100");
     producer.line();
     // Now it may not even describe the topic.
     acls("allow anna write topic:t");
@@ -93,7 +96,7 @@ fn an_open_pipe_waits_for_a_permission_and_a_closed_one_does_not() {
     acls("revoke ANONYMOUS write topic:t");
     producer.write("third\n");
     assert!(producer.finish().failed(1).contains("1 of 3 records"));
-    assert_eq!(broker.run(&words("consume t -e")).succeeded(), "first\nsecond\n");
+    assert_eq!(broker.run(&words("consume t -e")).succeeded(), "first\nfirst\nsecond\n");
 }
 
 #[test]
