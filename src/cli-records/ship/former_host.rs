@@ -10,7 +10,7 @@ use klamm_types::{Order as _, random};
 
 use super::content::Found;
 use super::listing::Listing;
-use super::position::{Family, Position};
+use super::position::{Family, Position, Stamp};
 use super::store::Stored;
 
 /// For the first run under this name. Returns whether it has taken any position.
@@ -76,5 +76,12 @@ fn displaced_positions(family: &Family, files: &[Found]) -> Option<Vec<Position>
 fn is_copy(file: &Found, position: &Position) -> bool {
     let [exact_ns, seconds_ns] = position.stamp.kept_times();
     let has_its_time = file.stamp.modified_ns == exact_ns && exact_ns != seconds_ns;
-    position.has_sent() && (has_its_time || !position.is_short()) && file.has(position).unwrap_or(false)
+    let may_be_copy = has_its_time || (!position.is_short() && !has_grown_beside(file.stamp, position.stamp));
+    position.has_sent() && may_be_copy && file.has(position).unwrap_or(false)
+}
+
+/// Whether `file` existed before `other` got its last lines, as on two hosts that run the same program. A copy is made later.
+fn has_grown_beside(file: Stamp, other: Stamp) -> bool {
+    let is_earlier = |created_ns: u64| i128::from(created_ns) < i128::from(other.modified_ns);
+    file.created_ns != other.created_ns && file.created_ns.is_some_and(is_earlier)
 }

@@ -35,6 +35,14 @@ fn a_few_equal_lines_of_two_hosts_are_both_sent() {
 }
 
 #[test]
+fn many_equal_lines_of_two_hosts_that_run_at_once_are_both_sent() {
+    let site = Site::new();
+    site.ship_after("seq 1000 > a.log; touch -d '+1 minute' a.log", "a.log --shipper other", 0);
+    site.ship_after("seq 1000 > own; mv own a.log", "a.log", 0);
+    assert!(site.shipped() == numbers(1, 1_000).repeat(2));
+}
+
+#[test]
 fn a_new_host_begins_at_the_end_only_with_a_name_of_its_own() {
     let site = Site::new();
     site.ship_after("echo old > a.log", "a.log -o end --shipper first", 0);
