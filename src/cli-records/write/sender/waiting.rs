@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::output::message_time;
+use klamm_cli_base::output::{Severity, message_time};
 use klamm_client::{
-    Delivery, DuplicateCause, Producer, ProducerNotice, ProducerOptions, Tags, WaitCause, WaitPolicy,
-    producer_expiration,
+    Bootstrap, Delivery, DuplicateCause, Producer, ProducerNotice, ProducerOptions, Tags, WaitCause,
+    WaitPolicy, producer_expiration,
 };
 use klamm_types::{BrokerId, MessageLimit, print_duration};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -168,12 +168,14 @@ impl Sender<'_> {
         let which = self.reporter.name_of_all(tags);
         let message =
             format!("{which} may be stored twice: a request was repeated after an outage, and {why}");
-        if cause == DuplicateCause::NoIdempotence {
+        let severity = match cause {
             // Whoever turns that off accepts duplicates.
-            self.output.warn(message);
-        } else {
-            self.output.error(message);
-        }
+            DuplicateCause::NoIdempotence => Severity::Warning,
+            // A directory's outage is a change of its holder, and the next one knows the latest writers whatever their age.
+            DuplicateCause::Age(_) if matches!(cluster.bootstrap(), Bootstrap::Dial(_)) => Severity::Warning,
+            _ => Severity::Failure,
+        };
+        self.output.report(severity, message);
     }
 
     fn explain_silence(&self) -> String {
