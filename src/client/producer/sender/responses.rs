@@ -123,14 +123,7 @@ impl Sender {
             return;
         }
         if self.outlasts_refusal(Some(code)) {
-            let why = match code {
-                ErrorCode::TopicAuthorizationFailed => self.denial_of(self.routes[queue].topic),
-                _ => message.unwrap_or_else(|| code.message().to_owned()),
-            };
-            return match self.first_refusal(code, &why) {
-                Some(cause) => self.fail(queue, id, cause, false),
-                None => self.retry(queue, id, Outcome::Retry { maybe_written: false, why }),
-            };
+            return self.on_refusal(queue, id, code, message);
         }
         if is_stale_metadata(code) {
             self.routes[queue].leader = None;
@@ -173,6 +166,18 @@ impl Sender {
                 }
             }
             outcome => self.retry(queue, id, outcome),
+        }
+    }
+
+    /// Handles a missing permission, or a read-only topic.
+    fn on_refusal(&mut self, queue: usize, id: u64, code: ErrorCode, message: Option<String>) {
+        let why = match code {
+            ErrorCode::TopicAuthorizationFailed => self.denial_of(self.routes[queue].topic),
+            _ => message.unwrap_or_else(|| code.message().to_owned()),
+        };
+        match self.first_refusal(code, &why) {
+            Some(cause) => self.fail(queue, id, cause, false),
+            None => self.retry(queue, id, Outcome::Retry { maybe_written: false, why }),
         }
     }
 
