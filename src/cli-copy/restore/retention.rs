@@ -60,12 +60,12 @@ fn exceeded_limits(step: &Step, now_ms: i64) -> anyhow::Result<Vec<Exceeded>> {
             exceeded.push(Exceeded { key: RETENTION_BYTES, limit, surplus });
         }
     }
-    if let Some(limit) = limit(RETENTION_MS) {
-        if oldest_timestamp_ms(step, limit)? < now_ms.saturating_sub(limit) {
-            let age = print_duration(duration_of_ms(limit));
-            let surplus = format!("records older than its retention of {age}");
-            exceeded.push(Exceeded { key: RETENTION_MS, limit, surplus });
-        }
+    if let Some(limit) = limit(RETENTION_MS)
+        && oldest_timestamp_ms(step, limit)? < now_ms.saturating_sub(limit)
+    {
+        let age = print_duration(duration_of_ms(limit));
+        let surplus = format!("records older than its retention of {age}");
+        exceeded.push(Exceeded { key: RETENTION_MS, limit, surplus });
     }
     Ok(exceeded)
 }
