@@ -58,6 +58,9 @@ async fn search(node: &GatedNode) -> i64 {
     node.connect().call(7, &request).await.topics[0].partitions[0].offset
 }
 
+/// These nodes share the test process's 1,024 open files, of which the test of rolls needs half.
+static OPEN_FILES: tokio::sync::RwLock<()> = tokio::sync::RwLock::const_new(());
+
 async fn start() -> GatedPair {
     let pair = GatedPair::start(&[
         ("replica.fetch.wait.max.ms", "50"),
@@ -145,6 +148,7 @@ async fn hold_in_turn(pair: &GatedPair, node: &GatedNode, replicas: &[i32], oper
 
 #[tokio::test]
 async fn no_operation_of_a_partition_delays_other_partitions() {
+    let _share = OPEN_FILES.read().await;
     let pair = start().await;
     let all = &["create", "map", "open", "read", "remove", "rename", "stat", "sync", "truncate", "write"];
     hold_in_turn(&pair, &pair.leader, &[1], all).await;
@@ -153,6 +157,7 @@ async fn no_operation_of_a_partition_delays_other_partitions() {
 /// The follower's fetch needs the reads.
 #[tokio::test]
 async fn no_change_of_a_leaders_files_delays_the_replication_of_other_partitions() {
+    let _share = OPEN_FILES.read().await;
     let pair = start().await;
     hold_in_turn(&pair, &pair.leader, BOTH, &["create", "remove", "rename", "sync", "truncate", "write"])
         .await;
@@ -160,12 +165,14 @@ async fn no_change_of_a_leaders_files_delays_the_replication_of_other_partitions
 
 #[tokio::test]
 async fn no_sync_of_a_follower_delays_its_fetcher() {
+    let _share = OPEN_FILES.read().await;
     let pair = start().await;
     hold_in_turn(&pair, &pair.follower, BOTH, &["sync"]).await;
 }
 
 #[tokio::test]
 async fn rolls_wait_for_no_sync_and_delay_no_required_flush() {
+    let _alone = OPEN_FILES.write().await;
     let pair = start().await;
     pair.create("durable", 1, BOTH, &[("flush.messages", "1")]).await;
     // More than there are threads for their flushes.
@@ -189,6 +196,7 @@ async fn rolls_wait_for_no_sync_and_delay_no_required_flush() {
 
 #[tokio::test]
 async fn more_writes_may_stall_than_there_are_workers() {
+    let _share = OPEN_FILES.read().await;
     let pair = start().await;
     pair.create("slow", 10, BOTH, &[]).await;
     let mut gate = pair.leader.hold(|operation, path| operation == "write" && path.starts_with("slow"));
