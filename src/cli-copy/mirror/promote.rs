@@ -597,8 +597,8 @@ impl<'a> Promotion<'a> {
             let skipped = groups::commit(&self.target, description.groups, Existing::Advance).await;
             for item in skipped.iter().filter(|item| item.kind == SkippedKind::Group) {
                 output.error(format_args!(
-                    "group {} could not be given the source's latest offsets, and may repeat records",
-                    item.name
+                    "group {} could not be given the source's latest offsets, and may repeat records: {}",
+                    item.name, item.reason
                 ));
             }
         }
