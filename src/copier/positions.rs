@@ -11,8 +11,8 @@ use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::shipping::{self, Evidence, History, Values};
 use klamm_client::{
-    Assignment, ClientError, Cluster, ConsumeError, Consumer, ConsumerOptions, IsolationLevel, NewRecord,
-    Producer, ProducerOptions,
+    Assignment, ClientError, Cluster, ConsumeError, Consumer, ConsumerOptions, DeliveryError, IsolationLevel,
+    NewRecord, Producer, ProducerOptions,
 };
 use klamm_protocol::ErrorCode;
 use klamm_record::Record;
@@ -37,17 +37,32 @@ pub enum PositionsError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error("{0}")]
+    Delivery(DeliveryError),
+    #[error("{0}")]
     Denied(String),
     #[error("{0}")]
     Failed(String),
 }
 
 impl PositionsError {
-    /// The copy of the lines is still good, so this is only a warning.
+    /// A denial is only a warning, because a login for some topics is denied this one whether or not they have a shipper.
     pub fn skipped(&self) -> SkippedItem {
         let why =
             format!("{self}; a shipper of 'klamm produce --resume' would send its files to the copy again");
-        SkippedItem::warning(SkippedKind::Topic, POSITIONS_TOPIC, why)
+        if self.is_denial() {
+            return SkippedItem::warning(SkippedKind::Topic, POSITIONS_TOPIC, why);
+        }
+        SkippedItem::failure(SkippedKind::Topic, POSITIONS_TOPIC, why)
+    }
+
+    fn is_denial(&self) -> bool {
+        let code = match self {
+            Self::Denied(_) => return true,
+            Self::Client(error) => error.code(),
+            Self::Delivery(error) => error.code(),
+            Self::Failed(_) => None,
+        };
+        is_denial(code) || code == Some(ErrorCode::ClusterAuthorizationFailed)
     }
 }
 
@@ -315,7 +330,7 @@ impl Writer {
         }
         producer.flush().await;
         std::iter::from_fn(|| deliveries.try_recv().ok())
-            .try_for_each(|it| it.outcome.map(drop).map_err(failed))
+            .try_for_each(|it| it.outcome.map(drop).map_err(PositionsError::Delivery))
     }
 }
 

@@ -26,12 +26,6 @@ pub(super) async fn take_out_of(selection: &mut Selection, target: &Cluster) -> 
     Ok(true)
 }
 
-pub(super) async fn copy_once(mirror: &mut Mirror) {
-    if let Err(error) = mirror.copy().await {
-        warn_directly(error.skipped());
-    }
-}
-
 /// Never returns. The copy of the records reports a cluster that is unavailable.
 pub(super) async fn follow<T>(mirror: &mut Mirror, cluster: &Cluster) -> T {
     let mut reported = None;

@@ -376,7 +376,7 @@ impl<'a> Promotion<'a> {
             }
             None => {}
         }
-        self.copy_positions().await;
+        self.copy_positions(output).await?;
         if self.args.force {
             self.renew_offsets(output).await;
         }
@@ -433,15 +433,23 @@ impl<'a> Promotion<'a> {
     }
 
     /// A forced promotion does not wait long for the source.
-    async fn copy_positions(&self) {
+    async fn copy_positions(&self, output: &mut Output) -> anyhow::Result<()> {
         let Some((source, mirrors)) = self.source_cluster.as_ref().zip(mirrors_of(&self.topics)) else {
-            return;
+            return Ok(());
         };
         let mut mirror = klamm_copier::positions::Mirror::new(source, &self.target, mirrors);
-        tokio::select! {
-            () = super::positions::copy_once(&mut mirror) => {}
-            () = self.target.clock().wait(FORCED_PATIENCE), if self.args.force => {}
+        let copied = tokio::select! {
+            copied = mirror.copy() => copied,
+            () = self.target.clock().wait(FORCED_PATIENCE), if self.args.force => Ok(()),
+        };
+        let Err(error) = copied else { return Ok(()) };
+        let item = error.skipped();
+        if item.is_failure && !self.args.force {
+            output.error(item);
+            bail!(INCOMPLETE);
         }
+        output.warn(item);
+        Ok(())
     }
 
     async fn copy(

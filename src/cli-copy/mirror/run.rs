@@ -8,7 +8,7 @@ use anyhow::bail;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
-use klamm_cli_base::output::{Output, warn_directly};
+use klamm_cli_base::output::{Output, Severity, warn_directly};
 use klamm_client::{Cluster, Topics};
 use klamm_copier::cluster_source::{ClusterSource, is_unused};
 use klamm_copier::cluster_target::TargetOptions;
@@ -197,8 +197,12 @@ impl Copy {
         let copy = copying::copy(Arc::new(source), &mut mirror, &options, args.copy.json, metrics, output);
         let Some(mut positions) = positions else { return copy.await };
         if args.once {
-            let report = copy.await?;
-            positions::copy_once(&mut positions).await;
+            let mut report = copy.await?;
+            if let Err(error) = positions.copy().await {
+                let item = error.skipped();
+                output.report(if item.is_failure { Severity::Failure } else { Severity::Warning }, &item);
+                report.skipped.push(item);
+            }
             return Ok(report);
         }
         tokio::select! {

@@ -178,7 +178,8 @@ impl<'a> Execution<'a> {
         Ok(())
     }
 
-    /// `open` has the transactions that are left out of each topic, whose lines no position may cover.
+    /// `open` has the transactions that are left out of each topic, whose lines no position may cover. A topic whose
+    /// positions cannot be written gets an error, so that it stays unfinished.
     async fn store_positions(
         &mut self,
         topics: Vec<(&StoredTopic, &OpenTransactions)>,
@@ -207,21 +208,31 @@ impl<'a> Execution<'a> {
         let lacking = copied.iter().filter(|topic| topic.lacks_positions(positions)).map(|topic| {
             let why = format!(
                 "compaction has left only later positions for topic {}, so 'klamm produce --resume' will send lines \
-                 again that it has",
+                 again that it has; '--run' restores an earlier run with its own positions",
                 topic.name
             );
-            SkippedItem::warning(SkippedKind::Topic, POSITIONS_TOPIC, why)
+            SkippedItem::failure(SkippedKind::Topic, POSITIONS_TOPIC, why)
         });
         self.skip(lacking.collect());
-        if let Err(error) = positions::Writer::new(cluster).write(positions, &copied).await {
-            self.skip(vec![error.skipped()]);
+        let Err(error) = positions::Writer::new(cluster).write(positions, &copied).await else {
+            return Ok(());
+        };
+        let item = error.skipped();
+        if item.is_failure {
+            for topic in &copied {
+                self.outcome.errors.insert(TopicName::new(&topic.name)?, item.to_string());
+            }
         }
+        self.skip(vec![item]);
         Ok(())
     }
 
-    /// Keeps a topic unfinished while one of its groups, an ACL or a quota is missing. The next run then stores them, and
-    /// until then the topic is not in use.
+    /// Keeps a topic unfinished while its positions, one of its groups, an ACL or a quota is missing. The next run then
+    /// stores them, and until then the topic is not in use.
     fn may_finish(&mut self, stored: &StoredTopic) -> bool {
+        if self.outcome.errors.contains_key(stored.name()) {
+            return false;
+        }
         let missing = self.outcome.skipped.iter().filter(|it| it.is_failure).find(|it| match it.kind {
             SkippedKind::Group => stored.groups.iter().any(|group| group.name == it.name),
             SkippedKind::Acl | SkippedKind::Quota => true,

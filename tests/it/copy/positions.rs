@@ -183,6 +183,48 @@ fn until_before_the_first_run_names_the_groups_too() {
 }
 
 #[test]
+fn until_fails_if_compaction_has_left_only_later_positions() {
+    let site = Site::with_brokers(2);
+    let time = site.must(&format!("seq 10 > app.log; {SHIP} $A; date +%s%3N"));
+    let eager = "segment.ms=1 min.cleanable.dirty.ratio=0 min.compaction.lag.ms=0";
+    site.must(&format!("klamm configs set topic:_klamm_positions {eager} $A"));
+    site.must(&format!(
+        "klamm configs set broker log.cleaner.backoff.ms=50 $A; seq 11 15 >> app.log; {SHIP} $A"
+    ));
+    eventually_blocking("compaction", || {
+        site.must("echo 1 >> other.log; klamm produce other --resume other.log $A");
+        site.must("klamm consume _klamm_positions -e -K ' ' $A")
+            .lines()
+            .filter(|line| line.contains(r#""topic":"t""#) && line.contains(r#""written":"#))
+            .count()
+            == 1
+    });
+    let restore = format!("klamm backup safe $A; klamm restore safe t --until {} --execute $B", time.trim());
+    assert!(site.run(&restore).failed(1).contains("only later positions for topic t"));
+    site.await_lines("$B", 10);
+}
+
+#[test]
+fn a_copy_is_not_finished_while_its_positions_cannot_be_written() {
+    let restore = "klamm restore safe t --execute $B";
+    let mirror = "klamm mirror run t --once $FROM_A $B";
+    let promote = "klamm mirror promote t --execute $FROM_A $B";
+    for commands in [&[restore][..], &[mirror, promote]] {
+        let site = Site::with_brokers(2);
+        site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+        site.await_lines("$A", 10);
+        let settings = "--config cleanup.policy=compact --config max.message.bytes=100";
+        site.must(&format!("klamm backup safe $A; klamm topics create _klamm_positions {settings} $B"));
+        for command in commands {
+            assert!(site.run(command).failed(1).contains("topic _klamm_positions is not copied"));
+        }
+        site.must("klamm configs unset topic:_klamm_positions max.message.bytes $B");
+        site.must(&format!("{}; echo 11 >> app.log; {SHIP} $B", commands.join("; ")));
+        site.await_lines("$B", 11);
+    }
+}
+
+#[test]
 fn positions_that_are_older_than_the_lines_are_pointed_out() {
     let site = Site::with_brokers(0);
     site.must(&format!("seq 10 > app.log; {SHIP} -d a; klamm consume _klamm_positions -e -K ' ' -d a > old"));
