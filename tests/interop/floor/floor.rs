@@ -29,10 +29,11 @@ const FETCH: i16 = 1;
 const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const API_VERSIONS: i16 = 18;
+const DESCRIBE_CONFIGS: i16 = 32;
 
 /// One version of each, the simplest that `klamm bench` speaks.
-const SERVED: [(i16, i16); 5] =
-    [(PRODUCE, 7), (FETCH, 4), (LIST_OFFSETS, 2), (METADATA, 4), (API_VERSIONS, 0)];
+const SERVED: [(i16, i16); 6] =
+    [(PRODUCE, 7), (FETCH, 4), (LIST_OFFSETS, 2), (METADATA, 4), (API_VERSIONS, 0), (DESCRIBE_CONFIGS, 1)];
 
 /// What a thread takes of a file at a time.
 const PIECE_BYTES: usize = 8 << 20;
@@ -171,6 +172,10 @@ impl Floor {
             FETCH => return self.fetch(socket, fields, answer),
             LIST_OFFSETS => self.list_offsets(fields, answer),
             METADATA => self.metadata(fields, answer),
+            DESCRIBE_CONFIGS => {
+                // the throttle time, and no results
+                answer.int32(0).int32(0);
+            }
             _ => {
                 answer.int16(0).int32(SERVED.len() as i32);
                 for (key, version) in SERVED {
