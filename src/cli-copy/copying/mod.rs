@@ -14,7 +14,7 @@ use klamm_cli_base::output::Output;
 use klamm_copier::{Options, Report, Source, Stop, Target};
 pub use klamm_directory::contents::{time_text, unselected_topics};
 pub use metrics::Metrics;
-pub use report::{exit_of, lag_text, print_report};
+pub use report::{exit_of, lag_text, print_report, severity_of};
 use screen::{Screen, Tolerance};
 pub use signals::{block_on, first_signal, has_signal};
 

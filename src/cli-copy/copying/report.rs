@@ -4,8 +4,8 @@ use std::io;
 
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::{Output, Table};
-use klamm_copier::Report;
+use klamm_cli_base::output::{Output, Severity, Table};
+use klamm_copier::{Report, SkippedItem};
 use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
 
 /// A copy that follows its source can only be ended by a signal, so it need not be complete.
@@ -19,6 +19,10 @@ pub fn exit_of(report: &Report, is_following: bool) -> Exit {
     } else {
         Exit::failed_if(!report.complete && !is_following)
     }
+}
+
+pub fn severity_of(item: &SkippedItem) -> Severity {
+    if item.is_failure { Severity::Failure } else { Severity::Warning }
 }
 
 /// Prints one row for each topic. Errors, gaps and skipped items were printed when they were found.

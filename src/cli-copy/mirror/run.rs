@@ -8,7 +8,7 @@ use anyhow::bail;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
-use klamm_cli_base::output::{Output, Severity, warn_directly};
+use klamm_cli_base::output::{Output, warn_directly};
 use klamm_client::{Cluster, Topics};
 use klamm_copier::cluster_source::{ClusterSource, is_unused};
 use klamm_copier::cluster_target::TargetOptions;
@@ -200,7 +200,7 @@ impl Copy {
             let mut report = copy.await?;
             if let Err(error) = positions.copy().await {
                 let item = error.skipped();
-                output.report(if item.is_failure { Severity::Failure } else { Severity::Warning }, &item);
+                output.report(copying::severity_of(&item), &item);
                 report.skipped.push(item);
             }
             return Ok(report);

@@ -137,11 +137,7 @@ impl<'a> Execution<'a> {
 
     fn skip(&mut self, skipped: Vec<SkippedItem>) {
         for item in skipped {
-            if item.is_failure {
-                self.output.error(&item);
-            } else {
-                self.output.warn(&item);
-            }
+            self.output.report(copying::severity_of(&item), &item);
             self.outcome.skipped.push(item);
         }
     }
