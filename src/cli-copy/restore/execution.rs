@@ -204,7 +204,8 @@ impl<'a> Execution<'a> {
         let lacking = copied.iter().filter(|topic| topic.lacks_positions(positions)).map(|topic| {
             let why = format!(
                 "compaction has left only later positions for topic {}, so 'klamm produce --resume' will send lines \
-                 again that it has; '--run' restores an earlier run with its own positions",
+                 again that it has; the topic is restored, so delete it before you restore an earlier run with its own \
+                 positions by '--run'",
                 topic.name
             );
             SkippedItem::failure(SkippedKind::Topic, POSITIONS_TOPIC, why)

@@ -185,7 +185,9 @@ fn until_before_the_first_run_names_the_groups_too() {
 #[test]
 fn until_fails_if_compaction_has_left_only_later_positions() {
     let site = Site::with_brokers(2);
-    let time = site.must(&format!("seq 10 > app.log; {SHIP} $A; date +%s%3N"));
+    site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+    site.await_lines("$A", 10);
+    let time = site.must("klamm backup safe $A > /dev/null; date +%s%3N");
     let eager = "segment.ms=1 min.cleanable.dirty.ratio=0 min.compaction.lag.ms=0";
     site.must(&format!("klamm configs set topic:_klamm_positions {eager} $A"));
     site.must(&format!(
@@ -202,6 +204,30 @@ fn until_fails_if_compaction_has_left_only_later_positions() {
     let restore = format!("klamm backup safe $A; klamm restore safe t --until {} --execute $B", time.trim());
     assert!(site.run(&restore).failed(1).contains("only later positions for topic t"));
     site.await_lines("$B", 10);
+    site.must(&format!(
+        "klamm topics delete t --execute $B; klamm restore safe t --run 1 --execute $B; {SHIP} $B"
+    ));
+    site.await_lines("$B", 15);
+}
+
+#[test]
+fn a_copy_finishes_without_the_positions_that_it_could_not_write() {
+    for command in ["klamm restore safe --execute $B", "klamm mirror run --once $FROM_A $B"] {
+        let site = site_that_refuses_positions();
+        site.run(&format!("{command} t")).failed(1);
+        site.must(&format!("{command} t --exclude _klamm_positions"));
+        site.await_lines("$B", 10);
+    }
+}
+
+/// `$A` has ten shipped lines, and a backup in `safe`. A position is too large for `$B`.
+fn site_that_refuses_positions() -> Site {
+    let site = Site::with_brokers(2);
+    site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+    site.await_lines("$A", 10);
+    let settings = "--config cleanup.policy=compact --config max.message.bytes=100";
+    site.must(&format!("klamm backup safe $A; klamm topics create _klamm_positions {settings} $B"));
+    site
 }
 
 #[test]
@@ -210,11 +236,7 @@ fn a_copy_is_not_finished_while_its_positions_cannot_be_written() {
     let mirror = "klamm mirror run t --once $FROM_A $B";
     let promote = "klamm mirror promote t --execute $FROM_A $B";
     for commands in [&[restore][..], &[mirror, promote]] {
-        let site = Site::with_brokers(2);
-        site.must(&format!("seq 10 > app.log; {SHIP} $A"));
-        site.await_lines("$A", 10);
-        let settings = "--config cleanup.policy=compact --config max.message.bytes=100";
-        site.must(&format!("klamm backup safe $A; klamm topics create _klamm_positions {settings} $B"));
+        let site = site_that_refuses_positions();
         for command in commands {
             assert!(site.run(command).failed(1).contains("topic _klamm_positions is not copied"));
         }
