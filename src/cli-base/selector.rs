@@ -94,7 +94,9 @@ pub fn is_like_a_pattern(text: &str) -> bool {
 }
 
 pub fn no_match(pattern: impl fmt::Display) -> String {
-    format!("no topic matches {pattern}")
+    let pattern = pattern.to_string();
+    let hint = if pattern.contains(".*") && !pattern.starts_with('^') { PATTERN_HINT } else { "" };
+    format!("no topic matches {pattern}{hint}")
 }
 
 pub fn has_pattern(selectors: &[TopicSelector]) -> bool {

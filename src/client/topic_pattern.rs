@@ -15,6 +15,19 @@ pub struct TopicPattern {
 }
 
 impl TopicPattern {
+    pub fn new(text: &str) -> Result<Self, String> {
+        let regex = if text.starts_with('^') {
+            Regex::new(text)
+        } else if TopicName::new(&text.replace('*', "x")).is_ok() {
+            Regex::new(&format!("^{}$", text.replace('.', r"\.").replace('*', ".*")))
+        } else {
+            return Err(format!(
+                "{text:?}: beside *, a pattern has only the characters of a topic's name; a regular expression begins with ^"
+            ));
+        };
+        Ok(Self { text: text.to_owned(), regex: regex.map_err(|error| format!("{text:?}: {error}"))? })
+    }
+
     /// Whether `text` is meant as a pattern, and not as a name.
     pub fn is_pattern(text: &str) -> bool {
         text.starts_with('^') || text.contains('*')
@@ -30,20 +43,20 @@ impl TopicPattern {
     }
 }
 
+/// Parses what a user has typed. A regular expression without its `^`, such as `orders-.*`, would silently match nothing.
 impl FromStr for TopicPattern {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let regex = if text.starts_with('^') {
-            Regex::new(text)
-        } else if TopicName::new(&text.replace('*', "x")).is_ok() {
-            Regex::new(&format!("^{}$", text.replace('.', r"\.").replace('*', ".*")))
-        } else {
+        let pattern = Self::new(text)?;
+        let has_dot_of_regex = text.starts_with(".*") || text.contains("-.*") || text.contains("_.*");
+        if has_dot_of_regex && !text.starts_with('^') {
+            let wildcard = text.replace(".*", "*");
             return Err(format!(
-                "{text:?}: beside *, a pattern has only the characters of a topic's name; a regular expression begins with ^"
+                "{text:?}: its dot would match only a dot; write '{wildcard}', or the regular expression '^{text}$'"
             ));
-        };
-        Ok(Self { text: text.to_owned(), regex: regex.map_err(|error| format!("{text:?}: {error}"))? })
+        }
+        Ok(pattern)
     }
 }
 
@@ -68,6 +81,7 @@ mod tests {
             ("prod.*", "prod.eu"),
             ("^prod.*u$", "prod.eu prod-eu"),
             ("p*o*-*", "prod-eu"),
+            ("^prod-.*", "prod-eu"),
         ] {
             let pattern: TopicPattern = text.parse().unwrap();
             assert_eq!(
@@ -75,7 +89,7 @@ mod tests {
                 expected
             );
         }
-        for text in ["^(", "prod*:0", "a|b*"] {
+        for text in ["^(", "prod*:0", "a|b*", ".*", ".*-eu", "prod-.*", "prod_.*_eu"] {
             assert!(text.parse::<TopicPattern>().is_err(), "{text}");
         }
     }

@@ -88,7 +88,7 @@ fn matches(pattern: &str, name: &str) -> bool {
         return pattern == name;
     }
     let mut compiled = COMPILED.lock();
-    let compiled = compiled.entry(pattern.to_owned()).or_insert_with(|| pattern.parse().ok());
+    let compiled = compiled.entry(pattern.to_owned()).or_insert_with(|| TopicPattern::new(pattern).ok());
     compiled.as_ref().is_some_and(|pattern| pattern.is_match(name))
 }
 

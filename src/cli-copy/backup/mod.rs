@@ -58,7 +58,7 @@ const CLAIMS_MAX: u32 = 3;
 Examples:
   klamm backup safe -d data
   klamm backup -b kafka1:9092 /backups/kafka
-  klamm backup -b kafka1:9092 /backups/orders orders 'payments.*'
+  klamm backup -b kafka1:9092 /backups/orders orders 'payments-*'
   klamm backup -b kafka1:9092 /backups/kafka --follow --keep 90d --throttle 20MiB
   klamm backup -b kafka1:9092 s3://backups/kafka
   klamm backup --status /backups/kafka --fail-above 26h

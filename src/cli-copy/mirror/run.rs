@@ -43,7 +43,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
     after_help = "\
 Examples:
   klamm mirror run --from kafka1:9092 -b standby:9092
-  klamm mirror run --from @main -b @standby 'orders.*' payments --throttle 50MiB
+  klamm mirror run --from @main -b @standby 'orders-*' payments --throttle 50MiB
   klamm mirror run --from kafka1:9093 --from-config kafka.properties -b standby:9093 -F standby.properties
   klamm mirror run --from @main -b @standby orders --once --cut    # after an unclean election
   klamm mirror run --from @standby -b @main --fail-back --once         # shows what it would cut"

@@ -208,6 +208,15 @@ fn copies_and_changes_take_both_forms_of_a_pattern() {
 }
 
 #[test]
+fn a_regular_expression_without_its_caret_is_refused() {
+    let fixture = Fixture::new();
+    let mut rows = [READERS, QUIET_READERS, OF_WHOLE_TOPICS, AUDITS, WRITERS, EXCLUDERS].concat();
+    rows.retain(|row| row.0 != "metrics topics");
+    fixture.each(&rows, |with| assert!(with("web-.*").failed(2).contains("write 'web-*'")));
+    assert!(fixture.run("count web.*", "-b").err.contains("a regular expression that begins with ^"));
+}
+
+#[test]
 fn readers_take_partitions_and_patterns_and_deleters_take_no_pattern() {
     let fixture = Fixture::new();
     fixture.each(DELETERS, |with| assert!(PATTERNS.iter().all(|it| matches!(with(it).code, Some(1 | 2)))));
