@@ -30,6 +30,8 @@ pub struct Conditions {
     diagnoses: Arc<[Diagnosis]>,
     /// Set once a record is selected, or the reason for the lack of one is reported. Clones share it.
     is_explained: Arc<AtomicBool>,
+    /// For a command that saves its position: how to get the rejected records after all.
+    pub way_back: Option<&'static str>,
     /// Since the last report.
     pub skipped: Skipped,
     early_reports: MessageLimit,
@@ -280,7 +282,11 @@ impl Conditions {
                         .to_owned()
                 }
             };
-            output.warn(format_args!("'--where' selected nothing: {}; {remedy}", causes.join("; ")));
+            let mut message = format!("'--where' selected nothing: {}; {remedy}", causes.join("; "));
+            if let Some(way_back) = self.way_back {
+                message.extend(["; the next run continues after these records, unless you ", way_back]);
+            }
+            output.warn(message);
         }
     }
 

@@ -277,6 +277,7 @@ fn sink(
     {
         decoder.store_positions();
     }
+    sink.renderer.selection.conditions.way_back = request.way_back();
     if let Reading::Group(joined) = &request.reading
         && joined.commit == CommitWhen::After
     {

@@ -96,6 +96,15 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// How to read records again that this run passes.
+    pub(super) fn way_back(&self) -> Option<&'static str> {
+        match &self.reading {
+            Reading::Group(joined) if joined.commit == CommitWhen::Never => None,
+            Reading::Group(_) => Some("move the group back with 'klamm groups reset'"),
+            Reading::Assigned(offsets) => offsets.cursor.is_some().then_some("delete the cursor's file"),
+        }
+    }
+
     /// Unlike `tail`, `consume` shows times and positions only if a flag asks for them. `spans` give the width of the offsets.
     pub(super) fn set_view(&self, spans: &[Span], sink: &mut Sink, output: &Output) {
         if self.search.asks_for_view() && sink.wants_view(self.may_have_several_topics) {

@@ -202,7 +202,10 @@ impl<'a> Shipper<'a> {
             if !follows || self.commit_in().is_none_or(|it| it.is_zero()) {
                 self.commit(positions)?;
             }
-            self.has_caught_up |= look_time.is_some();
+            if look_time.is_some() {
+                self.has_caught_up = true;
+                self.sender.report_mistakes();
+            }
             self.waits.paused_at.get_or_insert(Moment::now(&*self.session.clock));
             unsettled = if look_time.is_some() { 0 } else { unsettled + 1 };
             if unsettled > LOOKS_MAX && !follows {

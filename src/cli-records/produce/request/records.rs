@@ -91,8 +91,13 @@ fn filter(args: &Args, fixed: &Fixed) -> anyhow::Result<Option<LineFilter>> {
         conditions: args.conditions.clone(),
         ..FilterFlags::default()
     };
+    let mut selection = flags.compile(args.patterns, lines.as_ref())?;
+    if args.ships() && !args.dry_run {
+        selection.conditions.way_back =
+            Some("add '--start-over', which also repeats what earlier runs have sent");
+    }
     Ok(Some(LineFilter {
-        selection: flags.compile(args.patterns, lines.as_ref())?,
+        selection,
         program: args.jq.as_ref().map(|text| compile_query("--jq", text, lines.as_ref())).transpose()?,
         topic: args.topic().map(str::to_owned),
         fixed: fixed.clone(),

@@ -350,13 +350,18 @@ impl<'a> Sender<'a> {
             ));
         }
         self.options.fields.summary(&self.lines).iter().for_each(|summary| self.output.warn(summary));
-        if let Some(filter) = &self.options.filter {
-            filter.report_mistakes(self.output);
-        }
+        self.report_mistakes();
         self.reporter.conclude(self.output);
         if let Some((topic, size)) = self.reporter.take_oversize() {
             let advice = self.limit.advice(self.session, &topic, size);
             advice.into_iter().for_each(|line| self.output.info(line));
+        }
+    }
+
+    /// Warns once if a condition has selected nothing, and does not fit the lines.
+    pub(crate) fn report_mistakes(&mut self) {
+        if let Some(filter) = &self.options.filter {
+            filter.report_mistakes(self.output);
         }
     }
 

@@ -96,6 +96,22 @@ fn the_search_for_a_string_changes_no_output_and_no_advice() {
 }
 
 #[test]
+fn the_warning_of_a_misspelled_field_says_how_to_undo_a_saved_position() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "{\"level\":3}\n");
+    let cursor = tempfile::tempdir().unwrap();
+    let cursor = cursor.path().join("cursor");
+    let warning =
+        |flags: &[&str]| target.run(&[&["consume", "t", "-e", "--where", ".levl==3"], flags].concat()).err;
+    assert!(warning(&["-g", "g"]).contains("klamm groups reset"));
+    assert!(warning(&["--cursor", cursor.to_str().unwrap()]).contains("delete the cursor's file"));
+    for flags in [&[][..], &["-g", "h", "--commit", "never"]] {
+        assert!(warning(flags).ends_with("try --where '.level==3'\n"), "{flags:?}");
+    }
+}
+
+#[test]
 fn a_string_is_not_sought_in_a_topic_of_lines() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());

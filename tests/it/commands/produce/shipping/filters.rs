@@ -25,6 +25,17 @@ fn dropped_and_failed_lines_advance_the_position() {
 }
 
 #[test]
+fn a_follower_warns_at_once_of_a_misspelled_field_and_says_how_to_send_the_lines_again() {
+    let site = Site::new();
+    site.append("app.log", "{\"level\":3}\n");
+    let mut shipper = Process::start(&mut site.command("produce t --follow app.log --where .levl==3"));
+    assert!(shipper.wait_for_log("'--where' selected nothing").contains("--start-over"));
+    shipper.stop_with(Signal::SIGTERM).succeeded();
+    site.ship_after(":", "app.log --where .level==3 --start-over", 0);
+    assert_eq!(site.shipped(), "{\"level\":3}\n");
+}
+
+#[test]
 fn lines_are_tried_again_if_all_that_were_kept_are_rejected() {
     let site = Site::new();
     site.append("app.log", &lines(0..3));
