@@ -29,7 +29,8 @@ pub(super) struct TopicArgs {
 
     /// Acknowledge records only when they are on the disk, as by default, even if --config says otherwise
     ///
-    /// Equivalent to --set log.flush.interval.messages=1. A topic's own flush.messages overrides it.
+    /// Equivalent to --set log.flush.interval.messages=1. A value stored by 'klamm configs set', for brokers or as a topic's
+    /// flush.messages, overrides it.
     #[arg(long, hide_short_help = true)]
     pub durable: bool,
 }
