@@ -64,6 +64,13 @@ impl TopicSelector {
         }
     }
 
+    /// The message for a pattern that matches no topic.
+    pub fn no_match(&self) -> String {
+        let text = self.to_string();
+        let may_lack_caret = text.contains(".*") && !text.starts_with('^');
+        no_match(text) + if may_lack_caret { PATTERN_HINT } else { "" }
+    }
+
     pub fn has_partition(&self, topic: &str, partition: i32) -> bool {
         self.named().map_or_else(|| self.has_topic(topic), |named| named.names(topic, partition))
     }
@@ -94,9 +101,7 @@ pub fn is_like_a_pattern(text: &str) -> bool {
 }
 
 pub fn no_match(pattern: impl fmt::Display) -> String {
-    let pattern = pattern.to_string();
-    let hint = if pattern.contains(".*") && !pattern.starts_with('^') { PATTERN_HINT } else { "" };
-    format!("no topic matches {pattern}{hint}")
+    format!("no topic matches {pattern}")
 }
 
 pub fn has_pattern(selectors: &[TopicSelector]) -> bool {
@@ -120,7 +125,7 @@ pub fn resolve(selectors: &[TopicSelector], existing: &[String]) -> anyhow::Resu
         for name in existing.iter().filter(|name| selector.has_topic(name)) {
             resolved.push(Partitions { topic: TopicName::new(name)?, ranges: Vec::new() });
         }
-        anyhow::ensure!(resolved.len() > before, no_match(selector));
+        anyhow::ensure!(resolved.len() > before, selector.no_match());
     }
     Ok(resolved)
 }

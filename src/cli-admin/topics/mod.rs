@@ -111,9 +111,9 @@ fn keep_matching(
         match TopicSelector::unless_plain(text).map_err(usage)? {
             None => whole.topics.push(text.clone()),
             Some(TopicSelector::Named(named)) => partial.push(named),
-            Some(TopicSelector::Pattern(pattern)) => {
+            Some(ref selector @ TopicSelector::Pattern(ref pattern)) => {
                 let matching = Vec::from_iter(visible().filter(|name| pattern.is_match(name)).cloned());
-                anyhow::ensure!(!matching.is_empty(), selector::no_match(pattern));
+                anyhow::ensure!(!matching.is_empty(), selector.no_match());
                 whole.topics.extend(matching);
             }
         }

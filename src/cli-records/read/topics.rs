@@ -7,7 +7,7 @@ use anyhow::bail;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Severity;
 use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, partition_hint, split_position};
-use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern, no_match};
+use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_files::parse_file_name;
@@ -137,7 +137,7 @@ fn partitions_of(
 ) -> anyhow::Result<Vec<TopicPartition>> {
     for pattern in &requested.patterns {
         if !topics.iter().any(|topic| pattern.has_topic(topic.as_str())) {
-            reader.output.warn(no_match(pattern) + if ends { "" } else { "; waiting for one" });
+            reader.output.warn(pattern.no_match() + if ends { "" } else { "; waiting for one" });
         }
     }
     reader.sink.load_formats(topics.iter().map(TopicName::as_str))?;
