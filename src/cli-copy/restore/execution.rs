@@ -204,8 +204,8 @@ impl<'a> Execution<'a> {
         let lacking = copied.iter().filter(|topic| topic.lacks_positions(positions)).map(|topic| {
             let why = format!(
                 "compaction has left only later positions for topic {}, so 'klamm produce --resume' will send lines \
-                 again that it has; the topic is restored, so delete it before you restore an earlier run with its own \
-                 positions by '--run'",
+                 again that it has; to avoid that, delete the restored topic, and restore a whole run of the backup with \
+                 '--run' in place of '--until'",
                 topic.name
             );
             SkippedItem::failure(SkippedKind::Topic, POSITIONS_TOPIC, why)

@@ -185,9 +185,7 @@ fn until_before_the_first_run_names_the_groups_too() {
 #[test]
 fn until_fails_if_compaction_has_left_only_later_positions() {
     let site = Site::with_brokers(2);
-    site.must(&format!("seq 10 > app.log; {SHIP} $A"));
-    site.await_lines("$A", 10);
-    let time = site.must("klamm backup safe $A > /dev/null; date +%s%3N");
+    let time = site.must(&format!("seq 10 > app.log; {SHIP} $A; date +%s%3N"));
     let eager = "segment.ms=1 min.cleanable.dirty.ratio=0 min.compaction.lag.ms=0";
     site.must(&format!("klamm configs set topic:_klamm_positions {eager} $A"));
     site.must(&format!(
@@ -204,10 +202,9 @@ fn until_fails_if_compaction_has_left_only_later_positions() {
     let restore = format!("klamm backup safe $A; klamm restore safe t --until {} --execute $B", time.trim());
     assert!(site.run(&restore).failed(1).contains("only later positions for topic t"));
     site.await_lines("$B", 10);
-    site.must(&format!(
-        "klamm topics delete t --execute $B; klamm restore safe t --run 1 --execute $B; {SHIP} $B"
-    ));
-    site.await_lines("$B", 15);
+    site.must("klamm topics delete t --execute $B; klamm restore safe t --run 1 --execute $B");
+    site.must(&format!("echo 16 >> app.log; {SHIP} $B"));
+    site.await_lines("$B", 16);
 }
 
 #[test]
