@@ -211,8 +211,14 @@ fn copies_and_changes_take_both_forms_of_a_pattern() {
 fn a_regular_expression_without_its_caret_is_refused() {
     let fixture = Fixture::new();
     let mut rows = [READERS, QUIET_READERS, OF_WHOLE_TOPICS, AUDITS, WRITERS, EXCLUDERS].concat();
-    rows.retain(|row| row.0 != "metrics topics");
-    fixture.each(&rows, |with| assert!(with("web-.*").failed(2).contains("write 'web-*'")));
+    // These take it for a regular expression, and for a file.
+    rows.retain(|row| !["metrics topics", "reassign status sources"].contains(&row.0));
+    fixture.each(&rows, |with| {
+        let refused = with("web-.*");
+        // `check` reports it as a failed step.
+        assert!(matches!(refused.code, Some(2 | 4)), "{refused:?}");
+        assert!(all_text(refused).contains("write 'web-*'"));
+    });
     assert!(fixture.run("count web.*", "-b").err.contains("a regular expression that begins with ^"));
 }
 
