@@ -177,7 +177,9 @@ impl World {
             }
         }
         let is_unclean = basis.is_requested || self.scenario.elects_uncleanly;
-        let has_safe_replica = holders.safe.iter().any(|id| now.replicas.contains(id));
+        // The election may itself complete the move that removes a safe replica.
+        let has_safe_replica =
+            holders.safe.iter().any(|id| now.replicas.contains(id) || then.removing_replicas.contains(id));
         if has_safe_replica && !is_unclean {
             return Err("an unclean election, although a safe replica may return");
         }
