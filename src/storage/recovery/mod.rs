@@ -449,11 +449,16 @@ impl LogLoader<'_> {
         if !gap.is_empty() {
             loaded.last_gap_end = gap.end;
         }
-        for aborted in loaded.lost_aborts.drain(..).filter(|aborted| gap.contains(&aborted.last_offset)) {
-            loaded.segments[slot].append_aborted_transaction(self.location, aborted)?;
-        }
         let is_at_end = slot + 1 == loaded.segments.len() && !gap.is_empty();
-        if is_at_end || self.is_loss(&gap) {
+        let is_lost = is_at_end || self.is_loss(&gap);
+        for aborted in loaded.lost_aborts.drain(..).filter(|aborted| gap.contains(&aborted.last_offset)) {
+            // A cleaner removes a marker once its transaction has no records.
+            let has_records = loaded.producers.open_transactions().any(|(_, id)| id == aborted.producer_id);
+            if is_lost || has_records {
+                loaded.segments[slot].append_aborted_transaction(self.location, aborted)?;
+            }
+        }
+        if is_lost {
             transactions::close_interrupted(self, &mut loaded.producers, gap.start)?;
         }
         Ok(())

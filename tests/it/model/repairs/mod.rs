@@ -190,6 +190,13 @@ fn an_aborted_transaction_stays_aborted_if_its_segment_is_cut_inside_an_earlier_
 }
 
 #[test]
+fn a_restored_segment_keeps_no_index_entry_for_a_marker_that_the_copy_has_compacted() {
+    let home = tempfile::tempdir().unwrap();
+    let effects = run(&Template::new(), home.path(), &mut Random::from_seed(125_528));
+    assert!(effects.contains(&"a lost segment") && effects.contains(&"a copy that is compacted further"));
+}
+
+#[test]
 fn a_batch_that_spans_an_intact_and_a_damaged_marker_of_a_repair_is_taken_in_a_second_run() {
     let (template, home) = (Template::new(), tempfile::tempdir().unwrap());
     let history = History::generate(&mut Random::from_seed(990_417));
