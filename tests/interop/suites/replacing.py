@@ -43,7 +43,7 @@ COORDINATORS = {"group coordinator": "__consumer_offsets", "transaction coordina
 SETTINGS = [
     "default.replication.factor=3", "min.insync.replicas=2", "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
     "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "broker.heartbeat.interval.ms=1000",
-    "log.cleaner.dedupe.buffer.size=4194304", "log.retention.hours=168",
+    "log.cleaner.dedupe.buffer.size=4194304", "log.retention.hours=168", "offsets.retention.minutes=10080",
     # Each program reads snapshots that the other one wrote.
     "metadata.log.max.record.bytes.between.snapshots=8000",
 ]
