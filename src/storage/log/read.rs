@@ -145,6 +145,10 @@ impl Log {
             if follows_gap(&first) && first.base_offset >= upper {
                 return Ok(ReadSlice::gap(from));
             }
+            if first.last_offset >= self.log_end_offset {
+                let why = format!("the batch's last offset {} is beyond the log's end", first.last_offset);
+                return Err(self.damage(DamageKind::Corrupt, from..from, why).into());
+            }
             if first.last_offset >= upper {
                 return Ok(ReadSlice::empty(from));
             }
