@@ -2,6 +2,7 @@
 //! acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use klamm_client::{
     AcknowledgeType, AcquireMode, Acquired, ClientError, ConsumerOptions, OffsetRange, ShareConsumer,
     ShareEvent,
 };
+use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, plural, print_duration};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -213,9 +215,11 @@ impl<'a> Worker<'a> {
                 Done::Backlog(backlog) => self.on_backlog(backlog).await,
             },
             () = self.clock.wait_until(self.resume_at), if is_paused => {}
-            event = self.consumer.next(room.try_into().unwrap_or(usize::MAX)) => match event? {
-                ShareEvent::Acquired(all) => all.iter().try_for_each(|acquired| self.take(acquired))?,
-                ShareEvent::Warning(why) | ShareEvent::Unconfirmed(why) => self.output.warn(why),
+            event = self.consumer.next(room.try_into().unwrap_or(usize::MAX)) => match event {
+                Ok(ShareEvent::Acquired(all)) => all.iter().try_for_each(|acquired| self.take(acquired))?,
+                Ok(ShareEvent::Warning(why) | ShareEvent::Unconfirmed(why)) => self.output.warn(why),
+                Err(error) if error.code() == Some(ErrorCode::CorruptMessage) => self.stop_at_damage(error),
+                Err(error) => return Err(error.into()),
             },
         }
         self.check_last_deliveries().await?;
@@ -291,11 +295,16 @@ impl<'a> Worker<'a> {
             bail!("{topic}-{partition}, offset {offset}: {why}");
         }
         if let Err((offset, error)) = read {
-            self.output.damage(format_args!("{topic}-{partition}, offset {offset}: {error}"));
-            self.has_damage = true;
-            self.left = 0;
+            self.stop_at_damage(format!("{topic}-{partition}, offset {offset}: {error}"));
         }
         Ok(())
+    }
+
+    /// The running jobs still end.
+    fn stop_at_damage(&mut self, damage: impl Display) {
+        self.output.damage(damage);
+        self.has_damage = true;
+        self.left = 0;
     }
 
     fn start_jobs(&mut self) -> anyhow::Result<()> {

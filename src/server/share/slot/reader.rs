@@ -1,7 +1,7 @@
 //! A share group's view of a partition's log, for the duration of one acquisition.
 //!
-//! Only batch headers are read, unless the topic delays records. Consecutive batches of a segment are sent as one file
-//! range.
+//! Only batch headers are read, unless the topic delays records, or the group would pass offsets that no consumer gets.
+//! Consecutive batches of a segment are sent as one file range.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -272,7 +272,8 @@ impl Stretch {
         Self { rest, next_offset, size_before: 0, front: Bytes::new(), aborted }
     }
 
-    /// `None` if no complete batch is left.
+    /// `None` if no complete batch is left, or if the next one does not continue the offsets. The log checks a gap only
+    /// at the start of a read.
     fn next_batch(&mut self) -> Result<Option<LocatedBatch>, ApiError> {
         if self.rest.len() < BATCH_HEADER_SIZE {
             return Ok(None);
@@ -287,16 +288,35 @@ impl Stretch {
         let first = header.base_offset.0;
         let last = header.last_offset().0;
         let size = header.size();
-        if size > self.rest.len() || last < self.next_offset.max(first) {
+        if size > self.rest.len() || (self.size_before > 0 && first != self.next_offset) {
             return Ok(None);
         }
         let region = self.rest.part(0, size);
+        let is_skipped = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
+        let has_all_offsets = last - first + 1 == i64::from(header.record_count);
+        if is_skipped || !has_all_offsets {
+            self.check_crc(&region)?;
+        }
+        if last < self.next_offset.max(first) {
+            return Ok(None);
+        }
         self.rest = self.rest.part(size, usize::MAX);
         self.front = self.front.slice(size.min(self.front.len())..);
         self.next_offset = last + 1;
         self.size_before = size;
-        let is_skipped = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
         Ok(Some(LocatedBatch { batch: LogBatch { first, last, size, is_skipped }, header, region }))
+    }
+
+    /// Checks the next batch. A corrupt header could make the group pass intact records for good.
+    fn check_crc(&self, batch: &Region) -> Result<(), ApiError> {
+        let bytes = if batch.len() <= self.front.len() {
+            self.front.clone()
+        } else {
+            read(batch).map_err(|error| unreadable(&error))?
+        };
+        BatchRef::first(&bytes)
+            .and_then(|batch| batch.check_crc())
+            .map_err(|error| damaged(self.next_offset, &error))
     }
 
     fn is_aborted(&self, header: &BatchHeader) -> bool {

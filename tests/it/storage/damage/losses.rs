@@ -66,6 +66,24 @@ fn a_lost_tail_stays_visible_and_holds_up_no_consumer() {
 }
 
 #[test]
+fn a_corrupt_header_makes_a_share_group_pass_no_intact_record() {
+    let work = "work t -e -g w --batch 100 -d DIR -- cat";
+    // The positions of an aborted batch, its marker and a plain batch.
+    for position in [234, 312, 547] {
+        // The base offset, the flag of a control batch, the last offset and the count of records.
+        for (byte, bit) in [(6, 6), (22, 5), (25, 6), (60, 1)] {
+            let dir = sound();
+            Fault::Flipped.apply(&dir.path().join(segment(0, "log")), (position + byte) * 8 + bit);
+            let stopped = on(dir.path(), work, "");
+            assert_eq!(stopped.code, Some(3), "{position}+{byte}: {stopped:?}");
+            on(dir.path(), "verify --repair DIR", "");
+            let done = stopped.out + &on(dir.path(), work, "").succeeded();
+            assert!(done.ends_with(&committed(14..80)), "{position}+{byte}: {done}");
+        }
+    }
+}
+
+#[test]
 fn a_repair_accepts_the_loss_of_any_segment() {
     for (number, fault) in [0, 1, 3].into_iter().flat_map(|it| [(it, Fault::Missing), (it, Fault::Emptied)]) {
         let dir = sound();
