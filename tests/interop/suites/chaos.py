@@ -140,7 +140,8 @@ class Clients:
         self.start(title, "group", "group")
 
     def own_member(self):
-        return [klamm(), "consume", TOPIC, "-g", "own", "-u", "-f", "r %p %o %s\\n", "-b", self.cluster.bootstrap]
+        """It may start while all brokers do. A timeout of up to a minute changes nothing after the first connection."""
+        return [klamm(), "consume", TOPIC, "-g", "own", "-u", "-f", "r %p %o %s\\n", "-b", self.cluster.bootstrap, "--timeout", "60s"]
 
     def churn(self, turn):
         """One member of each group is killed or leaves; another one comes."""
