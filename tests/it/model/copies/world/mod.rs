@@ -522,7 +522,12 @@ impl World {
                 self.name(Topic::Events)
             ))?;
             let value: Value = serde_json::from_str(&described.stdout).unwrap_or_default();
-            if !expected.allowed_values(key).iter().any(|allowed| value["value"] == *allowed) {
+            let mut allowed = expected.allowed_values(key);
+            if self.shared_source.is_some() && key == "retention.ms" && !expected.defaults.contains_key(key) {
+                // Apache Kafka's default, unless a restore has lifted it.
+                allowed.push("604800000");
+            }
+            if !allowed.iter().any(|allowed| value["value"] == *allowed) {
                 return Err(Violation::new("a copy has another setting than its source", &described));
             }
         }
