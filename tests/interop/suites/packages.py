@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from harness import ROOT, Book, Mismatch, World, expect, expect_in, klamm, shorten, stripped_klamm, wait_until
+from harness import HERE, ROOT, Book, Mismatch, World, expect, expect_in, klamm, shorten, stripped_klamm, wait_until
 
 PYTEST = """
 import multiprocessing
@@ -224,10 +224,7 @@ def sources(folder: Path) -> None:
 
 
 def cases(world: World, book: Book) -> None:
-    tools = {"mmdebstrap": "mmdebstrap", "lintian": "lintian", "man": "man-db"}
-    if missing := [package for tool, package in tools.items() if not shutil.which(tool)]:
-        run("apt-get", "-qq", "update")
-        run("apt-get", "-qq", "install", "-y", *missing)
+    run(HERE / "peers/clients", "packaging")
     kinds: dict[str, Callable[[Path, Path], None]] = {"wheel": wheel, "npm": npm, "tarball": tarball, "debian": debian}
     for kind, use in kinds.items():
         folder = world.folder / f"packages-{kind}"
