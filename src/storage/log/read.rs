@@ -11,6 +11,7 @@ use super::Log;
 use crate::damage::DamageKind;
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
+use crate::log_files::Suffix;
 use crate::scan::ScannedBatch;
 use crate::segment::{ColdSearch, ColdSeek, TimestampOffset, newest_before};
 
@@ -147,7 +148,9 @@ impl Log {
             }
             if first.last_offset >= self.log_end_offset {
                 let why = format!("the batch's last offset {} is beyond the log's end", first.last_offset);
-                return Err(self.damage(DamageKind::Corrupt, from..from, why).into());
+                let damage = self.damage(DamageKind::Corrupt, from..from, why);
+                let file = self.location.file(segment.base, Suffix::Log);
+                return Err(damage.in_file(file).at(first.position).into());
             }
             if first.last_offset >= upper {
                 return Ok(ReadSlice::empty(from));

@@ -84,6 +84,16 @@ fn a_corrupt_header_makes_a_share_group_pass_no_intact_record() {
 }
 
 #[test]
+fn a_fetch_that_begins_at_a_corrupt_last_offset_fails_and_names_the_place() {
+    let dir = sound();
+    on(dir.path(), "groups reset g t --to 12 --execute", "").succeeded();
+    Fault::Flipped.apply(&dir.path().join(segment(0, "log")), (547 + 25) * 8 + 6);
+    let error = on(dir.path(), "consume t -e -g g", "").failed(3);
+    let place = format!("{}: position 547: the batch's last offset", segment(0, "log"));
+    assert!(error.contains(&place), "{error}");
+}
+
+#[test]
 fn a_repair_accepts_the_loss_of_any_segment() {
     for (number, fault) in [0, 1, 3].into_iter().flat_map(|it| [(it, Fault::Missing), (it, Fault::Emptied)]) {
         let dir = sound();
