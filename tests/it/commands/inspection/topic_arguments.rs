@@ -213,12 +213,15 @@ fn a_regular_expression_without_its_caret_is_refused() {
     let mut rows = [READERS, QUIET_READERS, OF_WHOLE_TOPICS, AUDITS, WRITERS, EXCLUDERS].concat();
     // These take it for a regular expression, and for a file.
     rows.retain(|row| !["metrics topics", "reassign status sources"].contains(&row.0));
-    fixture.each(&rows, |with| {
-        let refused = with("web-.*");
+    for row in rows {
         // `check` reports it as a failed step.
-        assert!(matches!(refused.code, Some(2 | 4)), "{refused:?}");
-        assert!(all_text(refused).contains("write 'web-*'"));
-    });
+        let code = if row.0 == "check topic" { 4 } else { 2 };
+        fixture.each(&[row], |with| {
+            let refused = with("web-.*");
+            assert_eq!(refused.code, Some(code), "{refused:?}");
+            assert!(all_text(refused).contains("write 'web-*'"));
+        });
+    }
     assert!(fixture.run("count web.*", "-b").err.contains("a regular expression that begins with ^"));
 }
 
