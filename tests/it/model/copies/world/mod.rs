@@ -254,7 +254,7 @@ impl World {
         let place = format!("{} -d {directory}", self.name(Topic::Events));
         self.shell.must("kill $source; wait $source")?;
         self.shell.must(&format!("klamm erase {place} --grep '^{value}$' --execute"))?;
-        let left = self.shell.must(&format!("klamm consume {place} -e --uncommitted"))?;
+        let left = self.read_past_gap(&format!("consume {place} -e --uncommitted"), self.has_gap)?;
         if left.stdout.lines().any(|line| line == value) {
             return Err(Violation::new("an erased record appears", &left));
         }
@@ -262,15 +262,24 @@ impl World {
     }
 
     fn consume(&mut self, count: usize) -> Checked {
-        let read = self.klamm(&format!(
-            "consume {} -g {}g -c {count} -e {SOURCE}",
-            self.name(Topic::Events),
-            self.prefix
-        ))?;
+        let line = format!("consume {} -g {}g -c {count} -e {SOURCE}", self.name(Topic::Events), self.prefix);
+        let read = self.read_past_gap(&format!("{line} {TIMEOUT}"), self.source.may_have_deleted())?;
         if self.position(SOURCE)?.is_some() {
             self.source.consumed.get_or_insert_default().extend(read.stdout.lines().map(str::to_owned));
         }
         Ok(())
+    }
+
+    /// Runs a reader, which may report records that it cannot get if there `may_be_gap`.
+    fn read_past_gap(&mut self, line: &str, may_be_gap: bool) -> Result<Output, Violation> {
+        let output = self.shell.run(&format!("klamm {line}"))?;
+        let names_gap =
+            ["trimmed unread", "a backup did not get"].iter().any(|words| output.stderr.contains(words));
+        match output.code {
+            0 => Ok(output),
+            3 if may_be_gap && names_gap => Ok(output),
+            _ => Err(Violation::new("a reader fails without a reason", &output)),
+        }
     }
 
     fn delete_group(&mut self) -> Checked {
@@ -369,7 +378,7 @@ impl World {
         }
         for topic in [Topic::Table, Topic::Events] {
             let name = self.name(topic);
-            let output = self.shell.must(&format!("klamm consume {name} {LINES} -d $safe"))?;
+            let output = self.read_past_gap(&format!("consume {name} {LINES} -d $safe"), self.has_gap)?;
             source.check_records(topic, &lines_of(&output)).map_err(|kind| Violation::new(kind, &output))?;
             self.check_other_readers(&name, &lines_of(&output), "-d $safe")?;
         }
@@ -402,7 +411,7 @@ impl World {
         expected
             .extend(newest.map(|line| (format!("get {topic} {}", line.key), format!("{}\n", line.value))));
         for (command, text) in expected {
-            let output = self.shell.must(&format!("klamm {command} {place}"))?;
+            let output = self.read_past_gap(&format!("{command} {place}"), self.has_gap)?;
             if output.stdout != text {
                 return Err(Violation::new("a reader disagrees with consume", &output));
             }
