@@ -23,6 +23,7 @@ pub struct World {
     lines: usize,
     /// Once there are such lines, the shipper filters.
     noise_lines: usize,
+    rotations: usize,
     partitions: usize,
     /// Numbers the directories.
     clusters: usize,
@@ -48,6 +49,7 @@ impl World {
             is_started: false,
             lines: 0,
             noise_lines: 0,
+            rotations: 0,
             partitions: 1,
             clusters: 0,
             copy: None,
@@ -147,7 +149,8 @@ impl World {
     /// No copy is made while the shipper runs, so its positions always match and it has nothing to say.
     fn ship(&mut self, count: usize, rotates: bool) -> Checked {
         if rotates {
-            let date = 20_000_000 + self.lines + self.noise_lines;
+            self.rotations += 1;
+            let date = 20_000_000 + self.rotations;
             self.shell.must(&format!("mv app.log app.log-{date}; gzip app.log-{date}"))?;
         }
         if count == 0 {
