@@ -282,6 +282,8 @@ impl World {
     fn erase(&mut self, topic: Topic) -> Result<(), Violation> {
         self.stop("TERM")?;
         let Some(&number) = self.read(topic)?.0.first() else { return Ok(()) };
+        // It fails beside what a repair has saved.
+        self.shell.must("rm -f */data/*/*.kept")?;
         let line = format!("klamm erase {topic:?} --grep '^{number} ' --execute -d {}", self.all_dirs());
         if self.attempt(&line, [Effect::Erased, Effect::EraseRefused])? {
             self.topics.entry(topic).or_default().erased.insert(number);
