@@ -147,6 +147,10 @@ impl World {
             }
             Step::CopyVolume { keeps_times } => {
                 self.is_in_doubt = true;
+                if !keeps_times && self.scheme == Scheme::Log4j {
+                    // As the manual says, a short file with another name and time is sent without a warning.
+                    self.files.iter_mut().filter(|file| file.bytes < 1024).for_each(|file| file.named += 1);
+                }
                 let flags = if keeps_times { "-a" } else { "-rP" };
                 self.shell.must(&format!("{NEXT_TICK}; cp {flags} l copy; rm -r l; mv copy l")).map(drop)
             }
@@ -401,14 +405,19 @@ impl World {
     fn check(&mut self, run: &Output) -> Checked {
         let read = self.shell.query("klamm consume t -e -d data")?;
         let mut bounds = BTreeMap::<String, (usize, usize)>::new();
-        for (index, file) in self.files.iter().enumerate() {
+        for (index, file) in self.files.iter().enumerate().rev() {
             let is_cut = self.unwritten.is_some() && index + 1 == self.files.len();
             let excuses = if self.is_in_doubt { file.named } else { 0 };
             for (number, line) in file.lines[..file.lines.len() - usize::from(is_cut)].iter().enumerate() {
                 let due = usize::from(number >= file.passed_over);
                 for outcome in self.outcomes(line) {
                     let (least, most) = bounds.entry(outcome).or_default();
-                    *least += if excuses == 0 { due } else { 0 };
+                    if excuses == 0 {
+                        *least += due;
+                    } else if due == 0 {
+                        // A later file with the same lines may continue at this file's position.
+                        *least = least.saturating_sub(1);
+                    }
                     *most += due + excuses;
                 }
             }
