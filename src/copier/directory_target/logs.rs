@@ -239,8 +239,7 @@ impl Logs {
         let partition = point.partition.clone();
         let context = self.directory.context();
         let dir = self.directory.path().join(partition.to_string());
-        let (mut log, _) = Log::open(context, &dir, partition.clone(), self.options, hints, now_ms)?;
-        log.set_cleaner_point(point.cleaner_point);
+        let (log, _) = Log::open(context, &dir, partition.clone(), self.options, hints, now_ms)?;
         self.slots.insert(partition, Slot { complete_ms, ..Slot::new(log) });
         Ok(())
     }

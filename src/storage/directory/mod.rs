@@ -571,9 +571,7 @@ impl PlannedLog {
             opened => opened,
         }?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
-        let (mut log, recovered) = opened;
-        log.set_cleaner_point(hints.cleaner_point);
-        Ok((log, recovered))
+        Ok(opened)
     }
 
     /// Whether the directory is only named like a partition, such as `photos-2024`, and contains no log files.

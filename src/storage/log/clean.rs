@@ -83,7 +83,6 @@ impl Log {
         self.cleaner_point
     }
 
-    /// Sets the value from the checkpoint at startup, or from the log that this one replaces.
     pub fn set_cleaner_point(&mut self, offset: Option<Offset>) {
         self.cleaner_point = offset;
     }

@@ -78,6 +78,14 @@ fn create_empty_dir(
     disk.create_dir(dir).map_err(StorageError::io("create", dir))
 }
 
+/// A cleaner point beyond a lost end would pass the loss off as compaction. A point of 0 would mark the log as a copy.
+fn remaining_cleaner_point(checkpointed: Option<Offset>, cut_offset: Offset) -> Option<Offset> {
+    match checkpointed {
+        Some(point) if point > cut_offset => (cut_offset > Offset::ZERO).then_some(cut_offset),
+        point => point,
+    }
+}
+
 /// A flush syncs the entry of each segment in which it has records.
 fn synced_base(loaded: &LoadedLog, has_unsynced_entries: bool) -> Offset {
     let mut bases = loaded.segments.iter().map(|it| it.base);
@@ -244,6 +252,7 @@ impl Log {
             losses: loaded.losses.if_any().map(Box::new),
         };
         log.finish_opening(&hints, &loaded.recovered, loaded.last_gap_end)?;
+        log.cleaner_point = remaining_cleaner_point(hints.cleaner_point, loaded.cut_offset);
         Ok((log, loaded.recovered))
     }
 

@@ -66,6 +66,28 @@ fn a_lost_tail_stays_visible_and_holds_up_no_consumer() {
 }
 
 #[test]
+fn a_start_does_not_pass_a_lost_end_off_as_compaction() {
+    for first_lost in [0, 2] {
+        let dir = sound();
+        let compact =
+            "configs set --execute topic:t cleanup.policy=compact min.compaction.lag.ms=9000000000000";
+        on(dir.path(), compact, "").succeeded();
+        fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
+        fs::write(dir.path().join("cleaner-offset-checkpoint"), "0\n1\nt 0 80\n").unwrap();
+        for number in first_lost..4 {
+            for ending in ["log", "timeindex"] {
+                Fault::Missing.apply(&dir.path().join(segment(number, ending)), 0);
+            }
+        }
+        on(dir.path(), "topics create other", "").succeeded();
+        assert!(on(dir.path(), "consume t -e", "").failed(3).contains("to 79 are missing"));
+        let copy = sound();
+        on(dir.path(), &format!("verify --repair DIR --from {}", copy.path().display()), "");
+        assert_eq!(on(dir.path(), "consume t -e", "").out, committed(START..80));
+    }
+}
+
+#[test]
 fn a_corrupt_header_makes_a_share_group_pass_no_intact_record() {
     let work = "work t -e -g w --batch 100 -d DIR -- cat";
     // The positions of an aborted batch, its marker and a plain batch.
