@@ -52,8 +52,8 @@ impl User {
 
     /// What somebody with a backup does after a crash. It is no step, because it follows no advice.
     pub fn try_copies(&mut self, shell: &mut Shell) -> Result<(), Violation> {
-        if let Some(repair) = self.filled_in(&format!("klamm verify --repair {}{FROM_COPY}", self.dir)) {
-            self.has_tried_copies = self.run(shell, &repair)?.code == 0;
+        if let Some(repair) = self.repair_from_copies(shell)? {
+            self.has_tried_copies = repair.code == 0;
         }
         Ok(())
     }
@@ -116,14 +116,21 @@ impl User {
             }
             target.split(' ').next().unwrap().clone_into(&mut self.dir);
             self.advice.clear();
-            let repair = format!("klamm verify --repair {}{FROM_COPY}", self.dir);
-            if self.said.contains(&repair)
-                && let Some(repair) = self.filled_in(&repair)
-            {
-                self.run(shell, &repair)?;
+            if self.said.contains(&format!("klamm verify --repair {}{FROM_COPY}", self.dir)) {
+                self.repair_from_copies(shell)?;
             }
         }
+        let was_only_tier = command.ends_with(&format!("--repair {} --from {TIER}", self.dir));
+        if was_only_tier && output.stdout.contains("repeat it if you find another copy") {
+            self.repair_from_copies(shell)?;
+        }
         Ok(())
+    }
+
+    /// `None` if the user has no copy.
+    fn repair_from_copies(&mut self, shell: &mut Shell) -> Result<Option<Output>, Violation> {
+        let repair = self.filled_in(&format!("klamm verify --repair {}{FROM_COPY}", self.dir));
+        repair.map(|repair| self.run(shell, &repair)).transpose()
     }
 
     fn commands(&self) -> Vec<String> {
