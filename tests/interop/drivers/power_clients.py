@@ -93,8 +93,21 @@ def transactions(topic: str) -> Round:
     return transact
 
 
+def await_coordinator(consumer: Any) -> None:
+    """librdkafka repeats a request only twice, and a new coordinator on a busy machine needs longer."""
+    error = confluent_kafka.KafkaError
+    while True:
+        try:
+            consumer.committed([confluent_kafka.TopicPartition("acks-all", 0)], SECONDS)
+            return
+        except confluent_kafka.KafkaException as failure:
+            if failure.args[0].code() not in (error.NOT_COORDINATOR, error.COORDINATOR_LOAD_IN_PROGRESS):
+                raise
+
+
 def commits(group: str) -> Round:
     consumer = confluent_kafka.Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": group})
+    await_coordinator(consumer)
 
     def commit(number: int) -> None:
         (answer,) = consumer.commit(offsets=[confluent_kafka.TopicPartition("acks-all", 0, number)], asynchronous=False)
