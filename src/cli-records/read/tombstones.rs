@@ -110,7 +110,7 @@ async fn retentions(source: &Source, topics: BTreeSet<&TopicName>) -> Result<Ret
             let resources = Vec::from_iter(topics.iter().map(|topic| {
                 ConfigResource::topic(topic.as_str()).only(&["cleanup.policy", DELETE_RETENTION])
             }));
-            let described = match cluster.briefly().describe_configs(None, &resources).await {
+            let described = match cluster.describe_configs(None, &resources).await {
                 Err(error @ ClientError::NoBroker { .. }) => return Err(error),
                 described => cluster.or_warn(DELETE_RETENTION, described).unwrap_or_default(),
             };
