@@ -17,6 +17,7 @@ CAUSES = {
     "PRODUCER_FENCED": r"fenced|taken",
     "INVALID_PRODUCER_EPOCH": r"fenced|taken",
     "INVALID_PRODUCER_ID_MAPPING": r"fenced|taken|expired|forgot",
+    "UNKNOWN_PRODUCER_ID": r"forgot",
     "UNKNOWN_TOPIC": r"not exist|no longer exists|no such|no topic|deleted|missing|lacks",
     "LEADER_NOT_AVAILABLE": r"leader",
     "COORDINATOR": r"coordinator",
@@ -73,6 +74,8 @@ def reports_change(lines: Sequence[str], messages: Sequence[str]) -> bool:
 def false_claims(messages: Sequence[str], stored: set[int], missing: set[int]) -> list[str]:
     """Of a `produce` without transactions that has failed. Lines are given by their numbers."""
     said = "\n".join(messages)
+    if "nothing was written" in said:
+        return [f"it says that nothing was written, but has stored lines {sorted(stored)}"] if stored else []
     failures = "\n".join(message for message in messages if message.startswith("error") and not STORED.search(message))
     # A range spans the lines of other partitions too, so only its ends are sure to be meant.
     ranges = [(int(first), int(last or first)) for first, last in LINES.findall(failures)]
