@@ -51,7 +51,7 @@ class Stages:
             return self.witnesses[stage]
 
     def start(self, stage: Stage) -> str:
-        name = f"proxied-{stage.value}"
+        name = f"proxied-{stage.value}-{len(self.world.running)}"
         if stage in (Stage.COPY_SOURCE, Stage.COPY_TARGET):
             return self.world.broker("klamm", name, FLAGS).bootstrap
         if stage is not Stage.TWO_BROKERS:
